@@ -63,7 +63,8 @@ impl HoldRecord {
     }
 }
 
-/// The earliest time in the `managedFields` entries that own an annotation.
+/// The earliest time in the `managedFields` entries that own an annotation. Whoever changes a value
+/// takes it from its other owners, so the value is at least that old.
 fn write_time(ownership: &Ownership, key: &str) -> Option<Timestamp> {
     let path = FieldPath::of_fields(["metadata", "annotations", key]);
     ownership.at(&path).owners.iter().filter_map(|owner| owner.entry.time()).min()

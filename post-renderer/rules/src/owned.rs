@@ -67,7 +67,8 @@ impl Comparison {
                 // it.
                 let is_image = self.is_workload_image(&path);
                 // A value that equals the chart's need not be kept, but `decide` may have to record
-                // it in a comment.
+                // it in a comment, for client-side apply. If Helm owns the field too, that already
+                // shows the next upgrade that the value came from the chart.
                 let is_shared = if chart == live {
                     !is_image && !self.owners(&path).iter().any(|owner| settings.is_helm(owner))
                 } else {
@@ -101,7 +102,8 @@ impl Comparison {
     }
 
     /// Decides the shared fields for which a dry run reported a conflict. Without a dry run,
-    /// decides every shared field whose rendered and live values differ.
+    /// decides every shared field whose rendered and live values differ. Under client-side apply, a
+    /// field whose values are equal gets a verdict too, only so that it gets a comment.
     pub fn decide<'h>(
         &self,
         shared: &SharedFields,
@@ -293,8 +295,9 @@ impl Comparison {
         }
 
         // Helm patches a custom resource with the diff of its two manifests, replacing whole lists.
+        // Only with `--take-ownership` may it compare with the live object too.
         let ignores_live = !is_built_in(&self.rendered) && !settings.take_ownership;
-        // So the patch touches the outermost list around the field, or else the field itself.
+        // The diff touches the outermost list around the field, or else the field itself.
         let fields =
             path.elements().iter().take_while(|element| matches!(element, Element::Field(_)));
         let patched = FieldPath::new(fields.cloned().collect());

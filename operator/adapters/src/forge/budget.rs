@@ -117,6 +117,7 @@ impl Budget {
 
         let may_be_limit = matches!(status, StatusCode::FORBIDDEN | StatusCode::TOO_MANY_REQUESTS);
         if !may_be_limit {
+            // A server error does not show that the limit is over, so the delay keeps doubling.
             if !status.is_server_error() {
                 self.secondary_limits = 0;
             }

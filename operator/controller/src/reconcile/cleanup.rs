@@ -88,7 +88,9 @@ impl Operator {
     }
 
     /// Reads the workload that a former ReleaseTarget names. Returns `None` if the workload is
-    /// gone, in which case the garbage collector deletes the ReleaseTarget.
+    /// gone, in which case the garbage collector deletes the ReleaseTarget. A failed read gives
+    /// `None` too, and is retried. That is safe, because the operator never takes `None` as a
+    /// reason to delete anything.
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
         // The operator has no permission for other kinds.
         if !self.settings.kinds.contains(&id.kind) {

@@ -123,6 +123,7 @@ fn repair<'a>(
     }
 
     let is_due = is_certain || is_repair_due(target, replaced, manager, findings);
+    // Like an update, a repair waits while the workload is paused.
     if !is_due || target.workload.rollout.paused {
         return Continue(ChangeOutcome::Contested);
     }
@@ -141,7 +142,8 @@ fn block_and_accept<'a>(
     let Replaced { release, activation, ended } = change.replaced;
     let to = target.live_version().tag;
 
-    // The post-renderer's mark may still arrive, and show that this was an accident.
+    // The post-renderer's mark may still arrive, and show that this was an accident. There is no
+    // need to wait if a mark has already shown that the image is wanted.
     let mark_due = time::after_signed(ended, MARK_DELAY);
     if is_helm(change.manager)
         && target.why_helm_image_is_wanted().is_none()
@@ -239,6 +241,7 @@ fn accept<'a>(
     if method == Method::Undo {
         return Continue(ChangeOutcome::Undo { manager });
     }
+    // With the annotation `adopt`, which `resume` writes, a person has let updates continue.
     if method == Method::Tool || !target.adopted_managers().is_empty() {
         return Continue(ChangeOutcome::Accepted);
     }

@@ -27,6 +27,8 @@ pub(super) fn check(
     // whether an update waits.
     let is_own_rollout_over = match &rollout.state {
         Some(state) => *state == RolloutState::Healthy,
+        // Without an active Release, Belay has no rollout under way. An earlier run then shows that
+        // this is not the workload's first rollout.
         None => target.active.is_none() && target.has_history(),
     };
     if !is_own_rollout_over {

@@ -39,6 +39,8 @@ pub(super) fn maintain(target: &Target<'_>, findings: &mut Findings) -> Option<S
 
 /// Saves the mark on a Release, because `--force` replaces the workload and all its annotations.
 fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
+    // A mark that is older than the workload would be ignored once it is saved, because it counts
+    // as that of a deleted workload. A mark without a start is from version 0.1.1.
     let start = last.start.as_ref().filter(|start| start.time >= target.workload.created)?;
     let mut mark = last.clone();
 
@@ -50,6 +52,7 @@ fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
     {
         let run = target.active.and_then(open_activation);
         let ran_before_write = run.is_some_and(|run| run.start_time.0 < written);
+        // The run of an accepted image begins only with Helm's write, but it is no update.
         if ran_before_write || runs_accepted(target, &mark) {
             mark.until = mark.until.min(written);
         }
@@ -72,6 +75,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
         return;
     };
     if mark.is_same_upgrade(last) {
+        // A mark of version 0.1.1 has no start, and means nothing once `until` has passed.
         if mark.start.is_some() && runs_accepted(target, mark) {
             return;
         }

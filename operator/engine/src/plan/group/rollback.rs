@@ -141,7 +141,8 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
     Some(Step::CreateRollback(Box::new(rollback)))
 }
 
-/// Copies the other member's Release if this target has none of that version, and otherwise stalls.
+/// Copies the other member's Release if this target has none of that version, or waits until that
+/// Release can be seen. Otherwise the target stalls.
 fn copy_or_stall(
     target: &Target<'_>,
     followed: &MemberRollback<'_>,

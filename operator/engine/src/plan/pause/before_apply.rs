@@ -188,6 +188,8 @@ fn pause_state(
         );
     }
 
+    // `claim` may come from the watch. A renewal goes by the claim in the fresh read, which also
+    // gives the precondition of that write.
     if let Some(current) = &facts.claim
         && claim::is_ours(target, current)
         && let Some(precondition) = claim::check_renewal(target, current, findings)

@@ -72,7 +72,8 @@ fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings)
     }
 
     // Without this, each retry of a refused apply would clear the stall, and the next refusal would
-    // announce it again.
+    // announce it again. A forced apply resolves the conflict that caused its refusal, and a
+    // Rollback reports refusals through its attempts.
     if change.rollback.is_none() && !intent.force {
         ownership::keep_refusal(target, name(change.release), findings);
     }

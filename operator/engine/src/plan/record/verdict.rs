@@ -69,6 +69,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
 
     let run = JudgedRun { release: active, activation: open, limits: &limits, progress: &progress };
     let comparison = comparison::compare(target, &run, &state, findings);
+    // The comparison is an annotation, so it needs a write of its own. That write comes before the
+    // verdict, because a run that has a verdict does not get here again.
     if let Some(step) =
         comparison.as_ref().and_then(|new| comparison::write_if_new(target, active, new))
     {
@@ -162,6 +164,8 @@ fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<RollingStatus
         return None;
     }
 
+    // These two reasons come from the pods. A quota or a denial shows in the workload's condition
+    // `ReplicaFailure`, which the judge still sees.
     let stored = target.stored_conditions.progress_reason().filter(|reason| {
         matches!(reason, ProgressingReason::ImagePullFailed | ProgressingReason::Unschedulable)
     });

@@ -94,6 +94,8 @@ impl<'a> Search<'a> {
             // of a global key, because an empty tag commonly falls back to the global one.
             let is_alone = with_version.len() == 1
                 && (empty_with_repository.is_empty() || with_version[0].is_global());
+            // If the rendered image is unknown, every key with a value is in `with_version`, so
+            // being there proves nothing.
             if is_alone && self.container.rendered.is_some() {
                 return self.accept(&with_version);
             }

@@ -196,13 +196,15 @@ fn combine(
 
     let worst = results.into_iter().max_by_key(|(result, _)| *result);
     let (result, message) = match (worst, reason) {
-        // A stored result stays, even after its AnalysisRuns have been deleted.
+        // A stored result stays, even after its AnalysisRuns have been deleted. But a success is
+        // not final: a failure replaces it, and so does a check that has yet to give its result.
         (_, Some(AnalysisFailed)) => return None,
         (Some((RunResult::Failed, why)), _) => (Some(RunResult::Failed), why),
         (_, Some(AnalysisSuccessful)) if !awaits_results => return None,
         // The checks are stored after the last run has been created, so more runs are to come.
         _ if checks.is_none() && !analysis_started(release) => return None,
-        // Another writer has set the condition.
+        // Another writer has set the condition. Analysis itself sets it to True or False only with
+        // `AnalysisSuccessful`, or with `AnalysisFailed`, which has returned above.
         _ if reason != Some(AnalysisSuccessful)
             && old.is_some_and(|old| old.status != "Unknown") =>
         {
