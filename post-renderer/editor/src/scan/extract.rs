@@ -236,7 +236,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
         // Read merge keys first, so that explicit keys override them.
         for &(key, value) in entries {
             if self.is_merge_key(key) && merge_depth < MAX_DEPTH {
-                for source in self.merged_mappings(value) {
+                // In `<<: [*a, *b]` the first mapping wins, so it is visited last.
+                let sources: Vec<_> = self.merged_mappings(value).collect();
+                for source in sources.into_iter().rev() {
                     self.visit_annotations(source, merge_depth + 1, visit)?;
                 }
             }

@@ -84,6 +84,22 @@ fn a_workload_is_read_with_its_metadata() {
 }
 
 #[rstest]
+#[case::first_of_a_list("{<<: [*one, *two]}", "^1")]
+#[case::own_key("{<<: [*one, *two], belay.dev/range: ^3}", "^3")]
+fn merged_annotations_have_yamls_precedence(#[case] annotations: &str, #[case] expected: &str) {
+    let input = format!(
+        "apiVersion: apps/v1
+kind: Deployment
+x: [&one {{belay.dev/range: ^1}}, &two {{belay.dev/range: ^2}}]
+metadata: {{name: web, annotations: {annotations}}}
+spec: {{template: {{spec: {{containers: [{{name: app, image: web}}]}}}}}}
+"
+    );
+
+    assert_eq!(workloads(&input)[0].annotations["range"], expected);
+}
+
+#[rstest]
 #[case::another_prefix("release.example.com", &[])]
 #[case::the_longer_one("belay.devil", &["image"])]
 fn only_annotations_of_the_prefix_are_read(#[case] prefix: &str, #[case] expected: &[&str]) {
