@@ -79,6 +79,8 @@ impl<'a> Target<'a> {
 
         // The lineage may have a higher version than `from`, but a rollback only goes back. It has
         // no Release with a bare tag, so that check of `resolve_destination` is not repeated here.
+        // Nor is that of the registries: these Releases have run on this target, and the controller
+        // refuses to apply an image that its allow-list forbids.
         let rank = self.rank(from);
         lineage
             .into_iter()
