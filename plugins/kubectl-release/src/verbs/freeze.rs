@@ -63,7 +63,13 @@ pub(super) async fn run(
     let mut namespaces = namespaces_in_scope(&fleet, scope);
     if all_namespaces && !is_freeze {
         // A namespace may have lost its last target during the freeze.
-        namespaces.extend(list_frozen_namespaces(&cluster, &prefixes).await);
+        match list_frozen_namespaces(&cluster, &prefixes).await {
+            Ok(frozen) => namespaces.extend(frozen),
+            Err(error) => session.out.print_note(format!(
+                "warning: a namespace without targets may stay frozen; resume it with -n: {}",
+                error.message
+            ))?,
+        }
     }
 
     let hold_record = match action {
@@ -185,18 +191,21 @@ fn held_targets(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<St
     held
 }
 
-/// Returns the namespaces that have the annotation `hold`, or none if they cannot be listed.
-async fn list_frozen_namespaces(cluster: &Cluster, prefixes: &[AnnotationPrefix]) -> Vec<String> {
-    let listed = cluster.list(&api_resource::<Namespace>(), None, &ListParams::default()).await;
+/// Returns the namespaces that have the annotation `hold`.
+async fn list_frozen_namespaces(
+    cluster: &Cluster,
+    prefixes: &[AnnotationPrefix],
+) -> Result<Vec<String>, Error> {
+    let listed = cluster.list(&api_resource::<Namespace>(), None, &ListParams::default()).await?;
 
     let mut names = Vec::new();
-    for namespace in listed.unwrap_or_default() {
+    for namespace in listed {
         let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
         if keys.any(|key| namespace.annotations().contains_key(&key)) {
             names.push(namespace.name_any());
         }
     }
-    names
+    Ok(names)
 }
 
 /// Sets or removes a namespace's hold. `hold_record` is the value of `held-by`, and `None` for a

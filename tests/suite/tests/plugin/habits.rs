@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;
+use belay_testkit::wait;
 use kubectl_release::{Exit, out::Terminal};
 use serde_json::{Value, json};
 
@@ -114,6 +115,7 @@ async fn workloads_their_labels_and_printed_names_stand_for_targets() -> Result<
     for (words, exit) in [
         ("status deployment/front", Exit::Error),
         ("status front gone", Exit::Error),
+        ("status front gone --status-selector status=Stalled", Exit::Error),
         ("status service/web", Exit::Usage),
         ("status --status-selector status=Waiting", Exit::Usage),
         ("status -l team==(", Exit::Usage),
@@ -164,6 +166,25 @@ async fn a_freeze_is_one_annotation_and_its_end_leaves_single_holds() -> Result<
     )?;
     assert_eq!(kubectl(&scene, &annotations).await?, "");
     has(&kubectl(&scene, "get deployment pay -o yaml").await?, &["belay.dev/hold"])
+}
+
+#[tokio::test]
+async fn ending_all_freezes_warns_if_the_namespaces_cannot_be_listed() -> Result<()> {
+    let scene = Scene::new("unlisted").await?;
+    let user = &scene.namespace;
+    let role = format!("create clusterrole {user} --verb=list --resource=releasetargets.belay.dev");
+    let binding = format!("create clusterrolebinding {user} --clusterrole={user} --user={user}");
+    kubectl(&scene, &role).await?;
+    kubectl(&scene, &binding).await?;
+    let shell = Shell::of(scene.cluster, &format!("{user}-only"), &scene.cluster.user(user, &[])?)?;
+
+    // The new permission takes a moment to arrive.
+    wait::until("the warning", wait::SOON, || async {
+        let ran = shell.run("resume --all -A --dry-run=client").await?;
+        has(&ran.stderr, &["may stay frozen", "cannot list resource \"namespaces\""])
+    })
+    .await?;
+    Ok(())
 }
 
 #[tokio::test]

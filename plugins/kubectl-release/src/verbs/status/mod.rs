@@ -112,7 +112,7 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
 
     list::retain_selected(&mut fleet, args, &options);
     // A name that is not in the list may be filtered out or missing. Only the latter is an error.
-    if let Some(name) = args.names().find(|name| !is_listed(&fleet, name)) {
+    for name in args.names().filter(|name| !is_listed(&fleet, name)) {
         cluster
             .read_snapshot(&cluster.namespace, name, SnapshotParts::default())
             .await
