@@ -114,14 +114,13 @@ impl ScalerReader {
     }
 }
 
-/// Returns the kind that the ScaledObject scales, by default `Deployment`. A `Deployment` of
-/// another API group is prefixed with its apiVersion, so that it does not match.
+/// Returns the kind that the ScaledObject scales, by default `Deployment`. A kind of another API
+/// group is prefixed with its apiVersion, so that OpenKruise's `StatefulSet`, for example, does not
+/// match a StatefulSet of the same name.
 fn scale_target_kind(spec: &Value) -> String {
     let kind = string_at(spec, "/scaleTargetRef/kind").unwrap_or_else(|| "Deployment".to_owned());
     match string_at(spec, "/scaleTargetRef/apiVersion") {
-        Some(version) if kind == "Deployment" && !version.starts_with("apps/") => {
-            format!("{version} {kind}")
-        }
+        Some(version) if !version.starts_with("apps/") => format!("{version} {kind}"),
         _ => kind,
     }
 }

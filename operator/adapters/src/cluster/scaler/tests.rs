@@ -259,6 +259,12 @@ async fn a_missing_object_a_missing_crd_and_a_failed_read_are_told_apart() {
     } } }),
     "example.com/v1 Deployment", "web"
 )]
+#[case::of_another_groups_stateful_set(
+    json!({ "spec": { "scaleTargetRef": {
+        "apiVersion": "apps.kruise.io/v1beta1", "kind": "StatefulSet", "name": "db",
+    } } }),
+    "apps.kruise.io/v1beta1 StatefulSet", "db"
+)]
 #[case::of_apps(
     json!({ "spec": { "scaleTargetRef": { "apiVersion": "apps/v1", "name": "web" } } }),
     "Deployment", "web"
