@@ -2,6 +2,7 @@
 
 use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
 use belay_engine::{
+    history::images,
     observed::{Fact, ImageAnswer},
     plan::Lookup,
 };
@@ -220,6 +221,31 @@ fn the_registry_is_not_asked_if_the_image_check_is_off() {
     case.registry.clear();
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
     assert!(case.observed.images.is_empty());
+}
+
+#[rstest]
+#[case::same_tag("{version}", "1.1.0", Some(digest('b')))]
+#[case::another_variant("{version}-slim", "1.1.0-slim", None)]
+fn without_the_image_check_a_release_keeps_only_the_digest_of_the_same_tag(
+    #[case] template: &str,
+    #[case] image_tag: &str,
+    #[case] expected_digest: Option<String>,
+) {
+    let mut case = Case::new();
+    case.settings.image_check_skip = true;
+    case.annotate(AnnotationKey::Approval, "all");
+    case.publish("v1.1.0");
+    case.serve("1.1.0", 'b');
+    case.work(100);
+
+    case.annotate(AnnotationKey::ImageCheck, "skip");
+    case.annotate(AnnotationKey::TagTemplate, template);
+    case.strip(AnnotationKey::Approval);
+    case.work(100);
+
+    let recorded = &images(case.release_mut("v1.1.0"))[0];
+    assert_eq!(recorded.asked, image(image_tag));
+    assert_eq!(recorded.digest, expected_digest);
 }
 
 #[test]

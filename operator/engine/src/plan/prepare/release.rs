@@ -269,7 +269,7 @@ fn image_tag(image: &str) -> Option<String> {
 }
 
 /// A container's image as its Release records it. `stored` stays if the image is the same as
-/// before, and the earlier digest stays if the check has found none.
+/// before. If the check has found no digest, the earlier one stays as long as the tag is the same.
 fn container_image(
     release: &Release,
     container: &ContainerName,
@@ -277,12 +277,14 @@ fn container_image(
 ) -> ContainerImage {
     let container = container.to_string();
     let old = images(release).iter().find(|old| old.container == container);
-    let unchanged = old.filter(|old| old.asked == checked.image);
+    let same_image = old.filter(|old| old.asked == checked.image);
+    let same_tag = old.filter(|old| image_tag(&old.asked) == image_tag(&checked.image));
+
     ContainerImage {
         container,
         asked: checked.image.clone(),
-        stored: unchanged.and_then(|old| old.stored.clone()),
-        digest: checked.digest.clone().or_else(|| old?.digest.clone()),
+        stored: same_image.and_then(|old| old.stored.clone()),
+        digest: checked.digest.clone().or_else(|| same_tag?.digest.clone()),
     }
 }
 
