@@ -1,6 +1,8 @@
 //! Targets that follow the digest of one tag. A letter stands for a digest.
 
-use belay_api::{annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate};
+use belay_api::{
+    annotations::AnnotationKey, gates::WaitReason, rollback::InitiatorType::User, target::Gate,
+};
 use belay_engine::{
     history::label,
     judge::{ContainerFacts, PodFacts},
@@ -207,6 +209,21 @@ fn a_tag_that_returns_to_an_earlier_digest_must_stay_there_for_five_minutes() {
     assert_eq!((case.live(), case.gate(&version('a'))), (pinned('b'), Some(Gate::Age)));
     case.poll();
     assert_eq!((case.live(), case.releases().len()), (pinned('a'), 2));
+}
+
+#[test]
+fn an_allowed_digest_does_not_wait_for_the_tag_to_stay() {
+    let mut case = Case::pinned();
+    case.ship('b');
+    case.push('a');
+    case.annotate(AnnotationKey::Allow, &digest('a'));
+
+    // The missing image keeps the update from starting, so that the status shows why it waits.
+    case.registry.remove(&pinned('a'));
+    case.work(10);
+
+    let waiting = case.status().waiting.clone().unwrap();
+    assert_eq!(waiting.reason.known(), Some(WaitReason::ImageBackoff));
 }
 
 #[test]

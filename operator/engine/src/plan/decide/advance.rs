@@ -229,9 +229,7 @@ pub(super) fn check_gates(
     }
     // A digest that has run before waits, or mirrors that disagree would cause a rollout at each
     // poll.
-    if let Some(message) = fixed_tag::why_unsteady(target, candidate, findings)
-        && !is_allowed
-    {
+    if !is_allowed && let Some(message) = fixed_tag::why_unsteady(target, candidate, findings) {
         return Some(ClosedGate::new(Gate::Age, message));
     }
     if let Some(gate) = failed_elsewhere_gate(target, candidate) {
