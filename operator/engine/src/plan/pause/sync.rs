@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     history::{
-        end_time, has_failed, has_started, is_system, is_written_by_other, last_activation, name,
+        end_time, has_failed, has_started, is_written_by_other, last_activation, name,
         open_activation, reason, to_release_name,
     },
     judge::RolloutState,
@@ -195,7 +195,7 @@ fn will_roll_back(target: &Target<'_>) -> bool {
     }
 
     // These are the conditions under which `decide` creates the automatic Rollback.
-    !history.system_rollback(active).is_some_and(is_system)
+    history.system_rollback(active).is_none()
         && target.settings.on_failure == OnFailure::Rollback
         && !is_written_by_other(active)
         && !target.destinations(active).is_empty()
