@@ -7,7 +7,9 @@ use belay_engine::{observed::DryRun, plan::Intent};
 
 use crate::{
     key::{Key, TargetId},
+    lookups::Ticket,
     operator::Operator,
+    stores::Workload,
 };
 
 impl Operator {
@@ -17,37 +19,47 @@ impl Operator {
         let Some(workload) = self.stores.workload(&target) else { return };
         let key = Key::Target(target.clone());
 
-        // The task outlives this call, so it needs its own copies.
-        let owned_key = key.clone();
+        // The task outlives this call, so it needs its own copy.
         let owned_intent = intent.clone();
         let send = move |operator: Arc<Self>, ticket| async move {
-            let scope = WriteScope {
-                namespace: &target.namespace,
-                target: &target.name,
-                workload: Some(&workload.facts),
-            };
-            let answer = match operator.refusal_of_forbidden_image(&owned_intent) {
-                Some(cause) => Err(cause),
-                None => operator.writer.dry_run(scope, &owned_intent).await,
-            };
-
-            let now = operator.clock.now();
-            operator.memory.if_present(&owned_key, |state| {
-                // Another dry run may have replaced this one in the meantime.
-                if !state.pending_dry_runs.is_pending(ticket) {
-                    return;
-                }
-                match answer {
-                    Ok(()) => state.record_accepted_dry_run(owned_intent, now),
-                    Err(cause) => state.record_refused_apply(&owned_intent, cause, now),
-                }
-            });
-            operator.stores.wake_peers(&workload);
+            operator.send_dry_run(target, &workload, owned_intent, ticket).await;
         };
 
         let request = Box::new(intent.clone());
         self.memory.with(&key, |state| state.pending_dry_runs.cancel_others(&request));
         self.look_up(&key, |state| &mut state.pending_dry_runs, request, send);
+    }
+
+    /// Sends a dry run, stores its result, and wakes the other members of the group.
+    async fn send_dry_run(
+        &self,
+        target: TargetId,
+        workload: &Workload,
+        intent: Intent,
+        ticket: Ticket,
+    ) {
+        let scope = WriteScope {
+            namespace: &target.namespace,
+            target: &target.name,
+            workload: Some(&workload.facts),
+        };
+        let answer = match self.refusal_of_forbidden_image(&intent) {
+            Some(cause) => Err(cause),
+            None => self.writer.dry_run(scope, &intent).await,
+        };
+
+        let now = self.clock.now();
+        self.memory.if_present(&Key::Target(target), |state| {
+            // Another dry run may have replaced this one in the meantime.
+            if !state.pending_dry_runs.is_pending(ticket) {
+                return;
+            }
+            match answer {
+                Ok(()) => state.record_accepted_dry_run(intent, now),
+                Err(cause) => state.record_refused_apply(&intent, cause, now),
+            }
+        });
+        self.stores.wake_peers(workload);
     }
 
     /// The accepted dry runs of a target and of the other members of its group.

@@ -170,6 +170,12 @@ impl Operator {
 
         self.memory.with(key, |state| {
             let watch = state.watched_pods.as_ref().map(|pods| &pods.watch);
+            let pods = match watch {
+                Some(watch) => watch.facts(&workload.facts),
+                None => Fact::Unknown { reason: "the pods are not watched".to_owned(), read: now },
+            };
+            let limitations = self.observe_limitations(workload, watch);
+
             Observed {
                 namespace: key.namespace().to_owned(),
                 workload: Fact::known(Some(workload.facts.clone()), now),
@@ -180,26 +186,24 @@ impl Operator {
                 source_read: source.read_at,
                 images: state.image_checks.answers().iter().cloned().collect(),
                 digest_checks: state.digest_checks.answers().iter().cloned().collect(),
-                pods: match watch {
-                    Some(watch) => watch.facts(&workload.facts),
-                    None => {
-                        Fact::Unknown { reason: "the pods are not watched".to_owned(), read: now }
-                    }
-                },
+                pods,
                 scaler,
                 claims: snapshot.claims.iter().map(|claim| (**claim).clone()).collect(),
                 neighbours: Fact::known(neighbours, now),
                 refused_apply: state.refused_apply.clone(),
                 pause_refused: state.refused_pause.clone(),
-                limitations: Limitations {
-                    pod_polling_reason: watch.and_then(PodWatch::limitation),
-                    pods_pending: workload.pod_selector.is_some()
-                        && watch.is_none_or(PodWatch::is_pending),
-                    cannot_read_nodes: !self.image_checker.config.check_platforms,
-                },
+                limitations,
                 automation,
             }
         })
+    }
+
+    fn observe_limitations(&self, workload: &Workload, watch: Option<&PodWatch>) -> Limitations {
+        Limitations {
+            pod_polling_reason: watch.and_then(PodWatch::limitation),
+            pods_pending: workload.pod_selector.is_some() && watch.is_none_or(PodWatch::is_pending),
+            cannot_read_nodes: !self.image_checker.config.check_platforms,
+        }
     }
 
     fn observe_neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {

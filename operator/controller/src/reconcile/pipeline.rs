@@ -68,25 +68,33 @@ impl Operator {
         let call = if request.is_probe() { DriverCall::Probe } else { DriverCall::Deploy };
         let namespace = key.namespace().to_owned();
         let send = move |operator: Arc<Self>, _| async move {
-            let may_deploy = |repo: &str| {
-                let allowed = operator.allow.deployable_repos(&namespace, [repo].into_iter());
-                allowed.is_some_and(|repos| !repos.is_empty())
-            };
-            let answer = match &request.deployment {
-                DriverDeployment::Github(deployment) => {
-                    let github = operator.github_poller.forge();
-                    operator
-                        .leadership
-                        .while_leading(github.deploy(deployment, &request, may_deploy))
-                        .await?
-                }
-                DriverDeployment::Argocd(deployment) => {
-                    let argocd = operator.argocd.as_ref()?;
-                    operator.leadership.while_leading(argocd.deploy(deployment, &request)).await?
-                }
-            };
-            Some(AnsweredCall { request, answer, answered_at: operator.clock.now() })
+            operator.send_to_driver(&namespace, request).await
         };
         self.look_up(key, |state| &mut state.driver_calls, call, send);
+    }
+
+    /// Returns `None` if this replica loses its Lease during the call.
+    async fn send_to_driver(
+        &self,
+        namespace: &str,
+        request: DriverRequest,
+    ) -> Option<AnsweredCall> {
+        let may_deploy = |repo: &str| {
+            let allowed = self.allow.deployable_repos(namespace, [repo].into_iter());
+            allowed.is_some_and(|repos| !repos.is_empty())
+        };
+
+        let answer = match &request.deployment {
+            DriverDeployment::Github(deployment) => {
+                let github = self.github_poller.forge();
+                let call = github.deploy(deployment, &request, may_deploy);
+                self.leadership.while_leading(call).await?
+            }
+            DriverDeployment::Argocd(deployment) => {
+                let call = self.argocd.as_ref()?.deploy(deployment, &request);
+                self.leadership.while_leading(call).await?
+            }
+        };
+        Some(AnsweredCall { request, answer, answered_at: self.clock.now() })
     }
 }

@@ -107,16 +107,19 @@ fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
 /// best candidate at each gate, and every candidate that waits for a person.
 pub fn versions_at_gates(status: &TargetStatus) -> impl Iterator<Item = GatedVersion<'_>> {
-    let mut shown = Vec::new();
-    let gated = status.candidates.iter().filter_map(describe_gated);
-    gated.filter(move |GatedVersion { gate, .. }| match gate.attention() {
-        Attention::Requested => true,
-        Attention::Shown | Attention::Mentioned if !shown.contains(gate) => {
-            shown.push(*gate);
-            true
+    let mut versions: Vec<GatedVersion<'_>> = Vec::new();
+    for version in status.candidates.iter().filter_map(describe_gated) {
+        let is_first_at_gate = versions.iter().all(|earlier| earlier.gate != version.gate);
+        let is_shown = match version.gate.attention() {
+            Attention::Requested => true,
+            Attention::Shown | Attention::Mentioned => is_first_at_gate,
+            _ => false,
+        };
+        if is_shown {
+            versions.push(version);
         }
-        _ => false,
-    })
+    }
+    versions.into_iter()
 }
 
 /// Returns the highest version that only `range` keeps out. Versions below the running one can be
@@ -129,18 +132,15 @@ pub fn outside_range<'s>(
     let pattern = live.map(|live| live.tag_pattern(prefix)).unwrap_or_default();
     let running_tag = status.current.as_ref()?.tag.as_ref()?;
 
-    // Only the versions are compared, so the times of publication are not needed.
-    let published = None;
-
     // An image's tag need not fit the pattern of the releases' tags.
     let running = [&pattern, &TagPattern::default()]
         .into_iter()
-        .map(|pattern| Rank::from_tag(running_tag, pattern, published))
+        .map(|pattern| Rank::from_undated_tag(running_tag, pattern))
         .find(|rank| rank.version.is_some())?;
 
     status.candidates.iter().filter_map(describe_gated).find(|version| {
         version.gate == Gate::Range
-            && Rank::from_tag(version.tag, &pattern, published).is_above(&running)
+            && Rank::from_undated_tag(version.tag, &pattern).is_above(&running)
     })
 }
 

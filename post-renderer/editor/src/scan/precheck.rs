@@ -34,23 +34,24 @@ impl Precheck {
 
 /// Whether an escape in a double-quoted scalar could encode a letter or join two lines.
 fn has_escaped_letters(body: &[u8]) -> bool {
-    memchr_iter(b'\\', body).any(|offset| {
-        // An escape such as `\x41` gives a character's code, with a fixed number of hex digits.
-        let digits = match body.get(offset + 1) {
-            Some(b'x') => 2,
-            Some(b'u') => 4,
-            Some(b'U') => 8,
-            Some(b'\n' | b'\r') => return true,
-            _ => return false,
-        };
+    memchr_iter(b'\\', body).any(|offset| may_hide_letter(&body[offset + 1..]))
+}
 
-        let digits_start = offset + r"\x".len();
-        body.get(digits_start..digits_start + digits)
-            .and_then(|hex| std::str::from_utf8(hex).ok())
-            .and_then(|hex| u32::from_str_radix(hex, 16).ok())
-            .and_then(char::from_u32)
-            .is_some_and(|character| character.is_ascii_alphabetic())
-    })
+/// Whether the bytes after a backslash are the code of a letter, or a line break.
+fn may_hide_letter(escaped: &[u8]) -> bool {
+    // An escape such as `\x41` gives a character's code, with a fixed number of hex digits.
+    let hex = match escaped {
+        [b'x', rest @ ..] => rest.get(..2),
+        [b'u', rest @ ..] => rest.get(..4),
+        [b'U', rest @ ..] => rest.get(..8),
+        [b'\n' | b'\r', ..] => return true,
+        _ => return false,
+    };
+
+    hex.and_then(|hex| std::str::from_utf8(hex).ok())
+        .and_then(|hex| u32::from_str_radix(hex, 16).ok())
+        .and_then(char::from_u32)
+        .is_some_and(|character| character.is_ascii_alphabetic())
 }
 
 /// Whether an unparsable document looks like a workload, or like a List that may hold one. Its

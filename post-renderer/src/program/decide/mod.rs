@@ -133,21 +133,8 @@ impl<'a> Decisions<'a> {
     /// that container's verdict, where it replaces a pass.
     fn merge_image_verdicts(&mut self, is_selected: fn(&FieldVerdict) -> bool) {
         self.fields.retain(|field| {
-            if !is_selected(&field.verdict) || !field.verdict.decision.keeps() {
-                return true;
-            }
-            let Some(image) = field.verdict.live.as_str() else { return true };
-            let verdict = self.pods.iter_mut().find_map(|pod| pod.verdict_at(&field.location));
-            let Some(verdict) = verdict else { return true };
-
-            if matches!(verdict.decision, ImageDecision::Pass { .. }) {
-                verdict.sentence.clone_from(&field.line.sentence);
-                verdict.decision = match field.verdict.decision {
-                    FieldDecision::Strip => ImageDecision::Strip { image: image.to_owned() },
-                    _ => ImageDecision::Preserve { image: image.to_owned() },
-                };
-            }
-            false
+            let is_merged = is_selected(&field.verdict) && merge_into_pods(field, &mut self.pods);
+            !is_merged
         });
     }
 
@@ -185,4 +172,24 @@ impl<'a> Decisions<'a> {
             self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);
         images.chain(fields.map(|field| field.line.sentence.clone())).collect()
     }
+}
+
+/// Merges a field's verdict into that of a container. Returns false if the field is not kept, or is
+/// not the image of one of these pods.
+fn merge_into_pods(field: &DecidedField, pods: &mut [PodVerdicts<'_>]) -> bool {
+    if !field.verdict.decision.keeps() {
+        return false;
+    }
+    let Some(image) = field.verdict.live.as_str() else { return false };
+    let verdict = pods.iter_mut().find_map(|pod| pod.verdict_at(&field.location));
+    let Some(verdict) = verdict else { return false };
+
+    if matches!(verdict.decision, ImageDecision::Pass { .. }) {
+        verdict.sentence.clone_from(&field.line.sentence);
+        verdict.decision = match field.verdict.decision {
+            FieldDecision::Strip => ImageDecision::Strip { image: image.to_owned() },
+            _ => ImageDecision::Preserve { image: image.to_owned() },
+        };
+    }
+    true
 }

@@ -112,31 +112,44 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
     let pulled = &target.digest_details(&pin.digest)?.manifests_for_nodes;
 
     // Among the registry's answers, look for the tag's digest, or one that the tag has rebuilt.
-    target.observed.images.iter().find_map(|(image, answer)| {
-        let (_, digest) = image.split_once('@')?;
-        let manifests = &answer.value()?.details()?.index_manifests;
-        let is_rebuilt = new_pin(target).is_some() && provides_all(digest, manifests, pulled);
-        if digest != pin.digest && !is_rebuilt {
-            return None;
-        }
+    for (image, answer) in &target.observed.images {
+        let Some((_, digest)) = image.split_once('@') else { continue };
+        let Some(details) = answer.value().and_then(ImageAnswer::details) else { continue };
 
-        let parsed = image.parse().ok()?;
-        let version = target.settings.repo.pinned_version(&parsed)?;
-        if !target.is_rejected(&version) {
-            return None;
+        let is_rebuilt =
+            new_pin(target).is_some() && provides_all(digest, &details.index_manifests, pulled);
+        if (digest == pin.digest || is_rebuilt)
+            && let Some(step) = store_if_rejected(target, image, digest, findings)
+        {
+            return Some(step);
         }
+    }
+    None
+}
 
-        match target.release_of(&version) {
-            None => {
-                let labels = registry::labels(target, image);
-                Some(create_release(target, &version, Origin::Source, labels, findings))
-            }
-            Some(release) if images(release).is_empty() => update_release(release, |status| {
-                status.images = target.pinned_images(image, digest);
-            }),
-            Some(_) => None,
+/// If the digest of `image` is rejected, creates its Release, and in a later step adds its images.
+fn store_if_rejected(
+    target: &Target<'_>,
+    image: &str,
+    digest: &str,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let parsed = image.parse().ok()?;
+    let version = target.settings.repo.pinned_version(&parsed)?;
+    if !target.is_rejected(&version) {
+        return None;
+    }
+
+    match target.release_of(&version) {
+        None => {
+            let labels = registry::labels(target, image);
+            Some(create_release(target, &version, Origin::Source, labels, findings))
         }
-    })
+        Some(release) if images(release).is_empty() => update_release(release, |status| {
+            status.images = target.pinned_images(image, digest);
+        }),
+        Some(_) => None,
+    }
 }
 
 /// Notes the new index on the Release. A pipeline that waits for that digest finds it there, and a

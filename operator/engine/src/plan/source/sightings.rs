@@ -83,28 +83,29 @@ impl Sightings {
     /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag
     /// that points to another digest starts again.
     pub(crate) fn load(target: &Target<'_>) -> Self {
-        let Self { mut tags, mut early_moves } = read_stored(target);
-        tags.retain_mut(|old| {
+        let Self { tags: stored, mut early_moves } = read_stored(target);
+        let mut tags = Vec::new();
+
+        for old in stored {
             let is_old_enough = target.now >= time::after(old.since, target.settings.min_age);
             if is_old_enough {
                 early_moves = 0;
             }
+
             match current_sighting(target, &old.tag) {
                 Ok(new) if new.digests != old.digests => {
                     // The answer may have been read before the stored time, and another digest must
                     // never make a tag older.
-                    *old = Sighting { since: new.since.max(old.since), ..new };
+                    tags.push(Sighting { since: new.since.max(old.since), ..new });
                 }
+                Ok(_) | Err(NoSighting::Pending | NoSighting::ReadFailed(_)) => tags.push(old),
                 Err(NoSighting::Gone(_)) => {
                     if !is_old_enough && target.settings.repo.fixed_tag().is_some() {
                         early_moves = early_moves.saturating_add(1);
                     }
-                    return false;
                 }
-                Ok(_) | Err(NoSighting::Pending | NoSighting::ReadFailed(_)) => {}
             }
-            true
-        });
+        }
         Self { tags, early_moves }
     }
 

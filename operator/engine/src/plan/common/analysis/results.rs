@@ -10,6 +10,7 @@ use belay_api::{
     Release,
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, ReleaseState},
     reasons::{HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
+    release::ReleaseStatus,
     target::EventReason,
 };
 
@@ -72,42 +73,37 @@ impl History<'_> {
         let rollback =
             combine(release, "RollbackRequired", checks.as_ref(), &runs).filter(may_write);
 
-        update_release(release, |status| {
-            if let Some(passed) = &passed {
-                let (state, reason) = passed.health_condition();
-                self.put_typed_condition(status, ANALYSIS_PASSED, state, reason, &passed.message);
-            }
-            if let Some(health) = &health {
-                let (state, reason) = health.health_condition();
-                self.put_typed_condition(status, "Healthy", state, reason, &health.message);
-            }
-            if let Some(rollback) = &rollback {
-                let (state, reason) = rollback.rollback_condition();
-                self.put_typed_condition(
-                    status,
-                    "RollbackRequired",
-                    state,
-                    reason,
-                    &rollback.message,
-                );
-            }
+        let results = ConditionResults { passed, health, rollback };
+        update_release(release, |status| self.put_results(release, &results, status, findings))
+    }
 
-            if let Some(failed) =
-                health.iter().chain(&rollback).find(|combined| combined.has_failed())
-            {
-                let message = &failed.message;
-                let ready = ReleaseState::from(ReleaseReadyReason::Failed);
-                put_condition(
-                    &mut status.conditions,
-                    ready,
-                    ConditionStatus::False,
-                    message,
-                    self.now,
-                );
-                findings
-                    .add_event(EventReason::Failed, format!("{} failed: {message}", tag(release)));
-            }
-        })
+    /// Writes the results into the conditions of a Release, and reports a failure.
+    fn put_results(
+        &self,
+        release: &Release,
+        ConditionResults { passed, health, rollback }: &ConditionResults,
+        status: &mut ReleaseStatus,
+        findings: &mut Findings,
+    ) {
+        if let Some(passed) = passed {
+            let (state, reason) = passed.health_condition();
+            self.put_typed_condition(status, ANALYSIS_PASSED, state, reason, &passed.message);
+        }
+        if let Some(health) = health {
+            let (state, reason) = health.health_condition();
+            self.put_typed_condition(status, "Healthy", state, reason, &health.message);
+        }
+        if let Some(rollback) = rollback {
+            let (state, reason) = rollback.rollback_condition();
+            self.put_typed_condition(status, "RollbackRequired", state, reason, &rollback.message);
+        }
+
+        if let Some(failed) = health.iter().chain(rollback).find(|result| result.has_failed()) {
+            let message = &failed.message;
+            let ready = ReleaseState::from(ReleaseReadyReason::Failed);
+            put_condition(&mut status.conditions, ready, ConditionStatus::False, message, self.now);
+            findings.add_event(EventReason::Failed, format!("{} failed: {message}", tag(release)));
+        }
     }
 
     /// Why nothing will ever write a condition of the active Release, as far as Belay can tell. A
@@ -169,6 +165,13 @@ fn no_template(release: &Release, label_clause: &str) -> String {
         "no analysis template applies to {}; one needs all labels of the Release{label_clause}",
         tag(release)
     )
+}
+
+/// The result for each condition that analysis writes. `None` leaves a condition unchanged.
+struct ConditionResults {
+    passed: Option<CombinedResult>,
+    health: Option<CombinedResult>,
+    rollback: Option<CombinedResult>,
 }
 
 /// The combined result of several checks.
