@@ -28,6 +28,7 @@ where
 
     let mut buffer = BytesMut::with_capacity(declared_length);
     while let Some(frame) = body.frame().await {
+        // A frame without data holds trailers, which Belay does not read.
         let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
         if buffer.len().saturating_add(data.len()) > limit {
             return Err(BodyError::TooLarge);

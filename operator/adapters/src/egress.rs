@@ -61,6 +61,7 @@ impl Proxy {
     }
 }
 
+/// Shows only the host, because the proxy's login must never reach a log.
 impl fmt::Debug for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.host)

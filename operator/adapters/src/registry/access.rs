@@ -30,6 +30,7 @@ impl Access {
     }
 }
 
+/// Shows no field, because `auth` holds a token or a password.
 impl fmt::Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Access")

@@ -110,6 +110,7 @@ impl PullSecret {
     }
 }
 
+/// Shows only how many entries there are, because they hold passwords.
 impl fmt::Debug for PullSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PullSecret").field("entries", &self.entries.len()).finish()

@@ -211,6 +211,7 @@ impl Releases {
             && let Some(SourceVersion { repo, tag }) = SourceVersion::from_release(release)
         {
             let tags = self.trials.entry(RepositoryKey::new(id, repo)).or_default();
+            // Most tags have one entry, and a `Vec` would otherwise allocate room for four.
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
             // Failures go first, because `failed_elsewhere` looks at the first entry to skip a tag
             // that has none.

@@ -6,7 +6,8 @@ use crate::{Environment, variable};
 
 const SERVICE_ACCOUNT_FOLDER: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Returns the pod's namespace, or `None` outside a pod or without a mounted token.
+/// Returns the pod's namespace, or `None` outside a pod or without a mounted token. It is
+/// chosen as kubectl and Helm choose it: `POD_NAMESPACE`, then the mounted file, then `default`.
 pub(crate) fn read_namespace(environment: &Environment) -> Option<String> {
     let folder = Path::new(SERVICE_ACCOUNT_FOLDER);
     let is_in_pod = variable(environment, "KUBERNETES_SERVICE_HOST").is_some()

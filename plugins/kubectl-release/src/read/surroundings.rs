@@ -31,6 +31,8 @@ const MAX_LEFT_BEHIND: usize = 5;
 
 impl Cluster {
     pub(super) async fn add_surroundings(&self, snapshot: &mut Snapshot) {
+        // The operator reads a freeze under the prefix that it has recorded in the status, whatever
+        // `--annotation-prefix` says.
         let prefix_flag = None;
         let prefix = snapshot.prefix(prefix_flag);
         let (job, at_maximum, mut left_behind, is_frozen) = join!(

@@ -134,6 +134,7 @@ impl<'a> RelatedObjects<'a> {
                         "{workload} starts on the chart's image. If a newer version ran before, \
                          the operator restores it, because belay could not list Releases: {why}"
                     ));
+                    // The next list would most likely fail too, and Helm would wait for each.
                     return;
                 }
             }

@@ -123,7 +123,8 @@ impl FromStr for Windows {
     type Err = InvalidWindow;
 
     fn from_str(text: &str) -> Result<Self, InvalidWindow> {
-        // The last window may be followed by a `;` too.
+        // The last window may be followed by a `;` too. Windows on lines of their own are limited
+        // only by the length.
         if text.len() > MAX_LENGTH || text.split(';').count() > MAX_WINDOWS + 1 {
             return Err(InvalidWindow(WindowProblem::TooLong));
         }

@@ -91,7 +91,7 @@ pub fn add_migrations(entries: &mut [HistoryEntry], releases: &[&Release], statu
 }
 
 /// Adds who has approved or rejected each Release, and marks those that wait.
-pub fn add_reviews(
+pub fn add_approvals(
     entries: &mut [HistoryEntry],
     releases: &[&Release],
     status: &TargetStatus,

@@ -90,10 +90,8 @@ pub(super) fn describe_next_update(
     let from_tag = history::tag(from);
     let to_tag = history::tag(to);
     let pattern = live.tag_pattern(prefix);
-    // Only the versions are compared, so the times of publication are not needed.
-    let published = None;
-    let from_rank = Rank::from_tag(from_tag, &pattern, published);
-    let to_rank = Rank::from_tag(to_tag, &pattern, published);
+    let from_rank = Rank::from_undated_tag(from_tag, &pattern);
+    let to_rank = Rank::from_undated_tag(to_tag, &pattern);
 
     if history::version(from).is_digest() {
         format!("{from_tag} is blocked; the next push will be applied; --hold to stay")

@@ -16,7 +16,7 @@ use crate::{
     facts::{
         age,
         history::{
-            HistoryEntry, add_migrations, add_reviews, entries, newer_schema, pruned_release,
+            HistoryEntry, add_approvals, add_migrations, entries, newer_schema, pruned_release,
         },
     },
     print::{Line, Table, object},
@@ -105,7 +105,7 @@ fn build_entries(
     if let Some(status) = snapshot.status() {
         add_migrations(&mut rows, releases, status);
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-        add_reviews(&mut rows, releases, status, &prefix);
+        add_approvals(&mut rows, releases, status, &prefix);
     }
     rows
 }
