@@ -21,7 +21,10 @@ async fn kubectl_knows_its_own_and_the_servers_version() -> Result<()> {
     let pinned = cluster.components().version(Component::Kubernetes)?;
     let text = cluster.tool(Binary::Kubectl)?.args(["version", "-o", "json"]).ok().await?;
     let answer: Value = serde_json::from_str(&text)?;
-    assert_eq!(answer["clientVersion"]["gitVersion"], pinned.as_str());
+
+    // The tests on Kubernetes 1.31 get a newer kubectl, because the guide needs it.
+    let pinned_kubectl = if pinned.starts_with("v1.31.") { "v1.32.3" } else { &pinned };
+    assert_eq!(answer["clientVersion"]["gitVersion"], pinned_kubectl);
     assert_eq!(answer["serverVersion"]["gitVersion"], pinned.as_str());
     Ok(())
 }
