@@ -115,7 +115,7 @@ async fn workloads_their_labels_and_printed_names_stand_for_targets() -> Result<
     for (words, exit) in [
         ("status deployment/front", Exit::Error),
         ("status front gone", Exit::Error),
-        ("status front gone --status-selector status=Stalled", Exit::Error),
+        ("status front gone -l team=nobody", Exit::Error),
         ("status service/web", Exit::Usage),
         ("status --status-selector status=Waiting", Exit::Usage),
         ("status -l team==(", Exit::Usage),
