@@ -253,7 +253,7 @@ impl<'a> Chart<'a> {
         };
 
         // Only the operator knows which of its features are enabled.
-        let features = EnabledFeatures { scaled_objects: true, image_check_skip: true };
+        let features = EnabledFeatures { image_check_skip: true };
         let (problems, unknown) =
             match annotations::parse_annotations(self.prefix, subject, features) {
                 ParsedAnnotations::NotFollowed => return Vec::new(),

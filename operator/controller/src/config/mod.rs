@@ -104,8 +104,6 @@ fn engine_settings(run: &Run) -> Settings {
         instance: format!("{}/{}", run.namespace, run.lease_name),
         field_manager: run.field_manager.clone(),
         migrate_from: run.migrate_from_field_manager.clone(),
-        // No option turns this off. In a cluster without KEDA, the operator finds no ScaledObjects.
-        scaled_objects: true,
         pause_marks: run.migrate_pause_mark.clone(),
         timings: timings(run),
         image_check_skip: run.allow_image_check_skip,

@@ -32,7 +32,6 @@ fn decisions_get_what_the_options_say() {
         migrate_from: Some("older".to_owned()),
         revert_window: Duration::from_secs(0),
         max_concurrent_rollouts: 50,
-        scaled_objects: true,
         pause_marks: vec!["old.example/paused-by".to_owned(), "old.example/at".to_owned()],
         image_check_skip: true,
         migrations: true,

@@ -11,7 +11,6 @@ use crate::support::{REPO, failure, github};
 #[case::several(&[REPO, "--bake", "5 minutes", "--mode", "off"], "--mode: \"off\": expected apply or observe")]
 #[case::no_token(&[REPO, "--github-token-file", "/nowhere"], "\"/nowhere\"")]
 #[case::no_ca(&[REPO, "--github-ca-file", "/nowhere"], "--github-ca-file from \"/nowhere\"")]
-#[case::scaled_object(&[REPO, "--scaledobject", "web"], "not supported by this version")]
 fn a_failure_prints_an_error_and_exits_with_1(#[case] words: &[&str], #[case] expected: &str) {
     let (text, code) = failure(&github(&["v1.0.0"]), words);
     assert!(text.starts_with("error: ") && text.contains(expected), "{text}");

@@ -11,6 +11,7 @@ const TAGS: [&str; 5] = ["v1.0.0", "v1.1.0", "v2.0.0-rc.1", "nightly", "v1.2.0"]
 #[case::latest(&["--running", "1.1.0"], &["v1.2.0 free"], Some("v1.2.0"))]
 #[case::latest_runs(&["--running", "1.2.0"], &["v1.2.0 Lower"], None)]
 #[case::nothing_runs(&[], &["v1.2.0 free"], Some("v1.2.0"))]
+#[case::scaled_by_keda(&["--scaledobject", "web"], &["v1.2.0 free"], Some("v1.2.0"))]
 #[case::held(&["--running", "1.1.0", "--hold", "true"], &["v1.2.0 Hold"], None)]
 #[case::young(&["--running", "1.1.0", "--min-age", "9999h"], &["v1.2.0 Age"], None)]
 #[case::range(

@@ -197,10 +197,7 @@ impl WorkloadFacts {
             applied: &self.applied,
             progress_deadline: self.rollout.progress_deadline,
         };
-        let features = EnabledFeatures {
-            scaled_objects: settings.scaled_objects,
-            image_check_skip: settings.image_check_skip,
-        };
+        let features = EnabledFeatures { image_check_skip: settings.image_check_skip };
 
         let mut parsed = parse_annotations(&settings.prefix, workload, features);
         if self.lacks_copied_settings

@@ -56,7 +56,6 @@ enum Cut {
 
 fn begin(story: Story, mode: Option<&str>) -> World {
     let mut world = world(&[]);
-    world.settings.scaled_objects = true;
     world.keda.objects = vec![ScaledObject::new("web", 1), ScaledObject::new("other", 2)];
     world.annotate("scaledobject", Some("web"));
     world.annotate("pause", mode);

@@ -222,7 +222,7 @@ impl Sequence {
     /// Adds a workload to the chart.
     pub(crate) fn add(&mut self, name: &str, kind: WorkloadKind) {
         let mut world = World::new(self.rng.next(), self.is_verbose);
-        (world.settings.migrations, world.settings.scaled_objects) = (true, true);
+        world.settings.migrations = true;
         world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
         world.deployment.kind = kind;
         world.deployment.reports_progress = kind != WorkloadKind::StatefulSet;

@@ -250,7 +250,6 @@ impl World {
 
     /// Lets KEDA scale the workload.
     pub(crate) fn scale(&mut self) {
-        self.settings.scaled_objects = true;
         self.keda.objects = vec![ScaledObject::new("web", 1)];
         self.keda.is_old = self.rng.roll(8) == 0;
         self.annotate("scaledobject", Some("web"));

@@ -62,7 +62,6 @@ impl Case {
 
     /// Lets KEDA scale the workload through the ScaledObject `web`.
     pub(crate) fn scale(&mut self) {
-        self.settings.scaled_objects = true;
         self.keda.objects.push(scaled_object("web"));
         self.annotate(AnnotationKey::ScaledObject, "web");
         self.reconcile_until_idle();

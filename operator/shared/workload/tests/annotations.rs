@@ -16,7 +16,7 @@ use belay_workload::annotations::{
 use proptest::prelude::*;
 use rstest::rstest;
 
-const ALL: EnabledFeatures = EnabledFeatures { scaled_objects: true, image_check_skip: true };
+const ALL: EnabledFeatures = EnabledFeatures { image_check_skip: true };
 
 fn read_with(
     annotations: &[(&str, &str)],
@@ -334,18 +334,15 @@ fn the_digest_needs_the_registry() {
     assert_eq!(problems[0].key, "belay.dev/digest");
 }
 
-#[rstest]
-#[case("scaledobject", "web", "not supported by this version of Belay")]
-#[case("image-check", "skip", "this operator is not configured to permit skip")]
-fn settings_that_this_operator_does_not_support_are_refused(
-    #[case] name: &str,
-    #[case] value: &str,
-    #[case] expected: &str,
-) {
-    let annotations = [("repo", "acme/web"), (name, value)];
+#[test]
+fn skipping_the_image_check_is_refused_unless_the_operator_permits_it() {
+    let annotations = [("repo", "acme/web"), ("image-check", "skip")];
     let reading = read_with(&annotations, &[("app", "web:1")], None, EnabledFeatures::default());
     let ParsedAnnotations::Problems(problems) = reading else { panic!("{reading}") };
-    assert_eq!(problems[0].to_string(), format!("belay.dev/{name}: {value:?}: {expected}"));
+    assert_eq!(
+        problems[0].to_string(),
+        "belay.dev/image-check: \"skip\": this operator is not configured to permit skip"
+    );
 }
 
 #[test]

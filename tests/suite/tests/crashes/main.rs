@@ -24,9 +24,8 @@ fn show(report: &Report) -> Result<()> {
     Ok(())
 }
 
-/// KEDA support is on in every run.
 fn settings() -> Settings {
-    Settings { scaled_objects: true, ..Wiring::default().settings }
+    Wiring::default().settings
 }
 
 #[rstest]

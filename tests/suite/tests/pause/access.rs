@@ -15,12 +15,12 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::scene::{OWNER, Scene, WEB, impatient, wired};
+use crate::scene::{OWNER, Scene, WEB, impatient};
 
 /// The operator has every permission except for ScaledObjects.
 #[tokio::test]
 async fn a_forbidden_scaled_object_is_reported_in_one_sentence() -> Result<()> {
-    let (scene, operator) = Scene::following("forbidden", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("forbidden", Wiring::default()).await?;
     operator.stop().await?;
     let operator = Running::start(&scene, without_keda(&scene, &["get", "list", "watch"]).await?)?;
     operator.ready().await?;
@@ -33,7 +33,7 @@ async fn a_forbidden_scaled_object_is_reported_in_one_sentence() -> Result<()> {
 /// The operator may read ScaledObjects, but not write them.
 #[tokio::test]
 async fn a_refused_claim_is_reported_in_one_sentence_and_retried_slowly() -> Result<()> {
-    let (scene, operator) = Scene::following("refused", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("refused", Wiring::default()).await?;
     operator.stop().await?;
     let operator = Running::start(&scene, without_keda(&scene, &["patch"]).await?)?;
     roll(&scene, "v1.1.0").await?;

@@ -5,7 +5,7 @@ use belay_api::target::{Note, ProgressingReason};
 use belay_suite::{
     keda::{FULL, SCALE_IN, is_frozen},
     operator::{
-        Bed, Running, condition,
+        Bed, Running, Wiring, condition,
         support::{events, release, roll, wait_for_event, wait_for_target},
     },
 };
@@ -15,7 +15,7 @@ use belay_testkit::{
 };
 use rstest::rstest;
 
-use crate::scene::{Scene, WEB, impatient, until_let_go, wired};
+use crate::scene::{Scene, WEB, impatient, until_let_go};
 
 #[tokio::test]
 async fn a_rollout_goes_on_without_a_dead_keda_and_says_so() -> Result<()> {
@@ -52,7 +52,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
     bed.release("v1.0.0").await?;
     let web = bed.web("1.0.0").annotation("belay.dev/scaledobject", WEB);
     bed.create(&web, "helm").await?;
-    let operator = Running::start(&bed, wired(|_| ()))?;
+    let operator = Running::start(&bed, Wiring::default())?;
     operator.ready().await?;
     bed.wait_for_healthy(WEB, "v1.0.0").await?;
     roll(&bed, "v1.1.0").await?;

@@ -2,14 +2,14 @@
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::{
-    condition,
+    Wiring, condition,
     support::{ask_for, ended, roll, rollback, wait_for_event},
 };
 use kube::{ResourceExt as _, api::DeleteParams};
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::scene::{Scene, WEB, impatient, wired};
+use crate::scene::{Scene, WEB, impatient};
 
 /// How a rollout ends before it is judged.
 #[derive(Debug, Clone, Copy)]
@@ -86,7 +86,7 @@ mod exhaustive {
     /// A hold stops later rollouts. The current one keeps its pause until it ends.
     #[tokio::test]
     async fn a_hold_in_mid_rollout_keeps_the_pause_to_its_end() -> Result<()> {
-        let (scene, operator) = Scene::following("hold", wired(|_| ())).await?;
+        let (scene, operator) = Scene::following("hold", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         scene.until_claimed(WEB).await?;
         scene.annotate(WEB, "hold", json!("true")).await?;

@@ -4,12 +4,15 @@ use anyhow::{Result, ensure};
 use belay_api::target::Note;
 use belay_suite::{
     keda::{FULL, SCALE_IN},
-    operator::support::{events, roll, wait_for_event},
+    operator::{
+        Wiring,
+        support::{events, roll, wait_for_event},
+    },
 };
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::scene::{OWNER, Scene, WEB, wired};
+use crate::scene::{OWNER, Scene, WEB};
 
 /// The existing pause suffices, so the operator claims nothing and leaves it in place.
 #[rstest]
@@ -19,7 +22,7 @@ use crate::scene::{OWNER, Scene, WEB, wired};
 #[case::exhaustive_at_a_number("autoscaling.keda.sh/paused-replicas", "4")]
 #[tokio::test]
 async fn a_pause_from_before_is_left_alone(#[case] key: &str, #[case] value: &str) -> Result<()> {
-    let (scene, operator) = Scene::following("foreign", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("foreign", Wiring::default()).await?;
     scene.scaling.annotate(WEB, key, json!(value)).await?;
     if key == SCALE_IN {
         scene.scaling.until_frozen(WEB).await?;
@@ -36,7 +39,7 @@ async fn a_pause_from_before_is_left_alone(#[case] key: &str, #[case] value: &st
 
 #[tokio::test]
 async fn a_pause_that_a_person_applies_after_ours_survives_it() -> Result<()> {
-    let (scene, operator) = Scene::following("after", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("after", Wiring::default()).await?;
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     scene.scaling.claim(WEB, "person", Some((SCALE_IN, "true"))).await?;

@@ -3,19 +3,22 @@
 use anyhow::{Result, ensure};
 use belay_suite::{
     keda::{Change, FULL, MANAGER},
-    operator::support::{release, roll, wait_until_unstalled},
+    operator::{
+        Wiring,
+        support::{release, roll, wait_until_unstalled},
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use crate::scene::{EXPIRES, HPA, OWNER, SCALED, Scene, WEB, WORKLOAD, claim, image, wired};
+use crate::scene::{EXPIRES, HPA, OWNER, SCALED, Scene, WEB, WORKLOAD, claim, image};
 
 #[tokio::test]
 async fn a_full_pause_takes_the_hpa_away_before_the_rollout() -> Result<()> {
     let (scene, operator) = Scene::following_as(
         "full",
-        wired(|_| ()),
+        Wiring::default(),
         |workload| workload.annotation("belay.dev/pause", "full"),
         |object| object,
     )
@@ -73,7 +76,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn each_rollout_has_a_claim_of_its_own() -> Result<()> {
-        let (scene, operator) = Scene::following("twice", wired(|_| ())).await?;
+        let (scene, operator) = Scene::following("twice", Wiring::default()).await?;
         for tag in ["v1.1.0", "v1.2.0"] {
             roll(&scene, tag).await?;
             scene.until_dropped().await?;

@@ -5,7 +5,7 @@ use belay_api::target::{ProgressingReason, StalledReason};
 use belay_suite::{
     keda::MANAGER,
     operator::{
-        Running,
+        Running, Wiring,
         support::{events, roll, stalled, wait_for_event},
     },
 };
@@ -14,11 +14,11 @@ use kube::api::DeleteParams;
 use rstest::rstest;
 use serde_json::json;
 
-use crate::scene::{Scene, WEB, impatient, wired};
+use crate::scene::{Scene, WEB, impatient};
 
 #[tokio::test]
 async fn a_rollout_goes_on_when_its_scaled_object_is_deleted() -> Result<()> {
-    let (scene, operator) = Scene::following("deleted", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("deleted", Wiring::default()).await?;
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     scene.scaling.objects().delete(WEB, &DeleteParams::default()).await?;
@@ -90,7 +90,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn of_two_targets_with_one_scaled_object_the_newer_stands_still() -> Result<()> {
-        let (scene, operator) = Scene::following("shared", wired(|_| ())).await?;
+        let (scene, operator) = Scene::following("shared", Wiring::default()).await?;
         let second = scene.workload("api", "1.0.0").annotation("belay.dev/scaledobject", WEB);
         scene.create(&second, "helm").await?;
         let words = stalled(&scene, "api", StalledReason::DuplicateTarget).await?;
@@ -169,7 +169,7 @@ mod exhaustive {
         let huge = "x".repeat(200 * 1024);
         let (scene, operator) = Scene::following_as(
             "huge",
-            wired(|_| ()),
+            Wiring::default(),
             |workload| workload,
             |object| object.annotation("acme.example/notes", &huge),
         )

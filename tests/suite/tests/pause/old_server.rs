@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
     keda::{Kind, condition},
     operator::{
-        Bed, Running,
+        Bed, Running, Wiring,
         support::{events, roll, wait_for_event},
     },
 };
@@ -15,7 +15,7 @@ use kube::{
     api::{DynamicObject, Patch, PatchParams},
 };
 
-use crate::scene::{HPA, WEB, until_let_go, wired};
+use crate::scene::{HPA, WEB, until_let_go};
 
 #[tokio::test]
 async fn without_generations_a_pause_is_proven_by_what_the_hpa_is_to_do() -> Result<()> {
@@ -38,7 +38,7 @@ async fn without_generations_a_pause_is_proven_by_what_the_hpa_is_to_do() -> Res
         hpas.get_opt(HPA.1).await?.context("there is none")
     })
     .await?;
-    let operator = Running::start(&bed, wired(|_| ()))?;
+    let operator = Running::start(&bed, Wiring::default())?;
     bed.wait_for_healthy(WEB, "v1.0.0").await?;
     roll(&bed, "v1.1.0").await?;
     until_let_go(&bed, &objects).await?;

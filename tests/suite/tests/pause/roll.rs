@@ -4,17 +4,17 @@ use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
     keda::{MANAGER, SCALE_IN},
     operator::{
-        Running,
+        Running, Wiring,
         support::{release_name, roll, target},
     },
 };
 use belay_testkit::objects::Workload;
 
-use crate::scene::{HPA, SCALED, Scene, WEB, WORKLOAD, claim, image, wired};
+use crate::scene::{HPA, SCALED, Scene, WEB, WORKLOAD, claim, image};
 
 #[tokio::test]
 async fn a_rollout_begins_frozen_and_ends_resumed() -> Result<()> {
-    let (scene, operator) = Scene::following("roll", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("roll", Wiring::default()).await?;
     roll(&scene, "v1.1.0").await?;
     let log = &scene.scaling.log;
     let new = scene.image("1.1.0");
@@ -73,7 +73,7 @@ async fn exhaustive_a_new_digest_rolls_under_a_pause() -> Result<()> {
     scene.scaling.metric(WEB, 15);
     scene.create(&web.annotation("belay.dev/bake", "1s"), "helm").await?;
     scene.scaling.settle(&scene.scaling.of(WEB)).await?;
-    let operator = Running::start(&scene.bed, wired(|_| ()))?;
+    let operator = Running::start(&scene.bed, Wiring::default())?;
     scene.wait_for_healthy(WEB, &first).await?;
 
     let (digest, second) = scene.push_main("second").await?;

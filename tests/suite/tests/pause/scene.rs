@@ -43,17 +43,11 @@ impl Deref for Scene {
     }
 }
 
-/// The default wiring with pauses enabled, and with changed settings.
-pub(crate) fn wired(change: impl FnOnce(&mut belay_engine::settings::Settings)) -> Wiring {
-    let mut wiring = Wiring::default();
-    wiring.settings.scaled_objects = true;
-    change(&mut wiring.settings);
-    wiring
-}
-
 /// Wiring with a short timeout for the proof of a pause.
 pub(crate) fn impatient() -> Wiring {
-    wired(|settings| settings.timings.pause_proof_timeout = belay_api::Duration::from_secs(3))
+    let mut wiring = Wiring::default();
+    wiring.settings.timings.pause_proof_timeout = belay_api::Duration::from_secs(3);
+    wiring
 }
 
 impl Scene {
@@ -77,7 +71,7 @@ impl Scene {
     /// Like `following`, with the default wiring and a deadline that no test reaches.
     pub(crate) async fn rolling_long(prefix: &str) -> Result<(Self, Running)> {
         let patient = |workload: Workload| workload.annotation("belay.dev/deadline", "5m");
-        Self::following_as(prefix, wired(|_| ()), patient, |object| object).await
+        Self::following_as(prefix, Wiring::default(), patient, |object| object).await
     }
 
     /// Like `following`, with another workload or ScaledObject.

@@ -5,7 +5,7 @@ use belay_api::target::Note;
 use belay_suite::{
     keda::{FULL, MANAGER, SCALE_IN},
     operator::{
-        Running, migrating,
+        Running, Wiring, migrating,
         support::{events, wait_for_event},
     },
 };
@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::{
     access::without_keda,
-    scene::{EXPIRES, OWNER, Scene, WEB, wired},
+    scene::{EXPIRES, OWNER, Scene, WEB},
 };
 
 /// Which operator owns a claim.
@@ -75,7 +75,7 @@ async fn a_claim_of_a_target_that_is_gone_is_swept(
     }
     let mut operator = None;
     if is_running {
-        let running = Running::start(&scene, wired(|_| ()))?;
+        let running = Running::start(&scene, Wiring::default())?;
         running.ready().await?;
         operator = Some(running);
     }
@@ -84,7 +84,7 @@ async fn a_claim_of_a_target_that_is_gone_is_swept(
     claim(&scene, "ours", "gone-too", Whose::Ours).await?;
     let operator = match operator {
         Some(running) => running,
-        None => Running::start(&scene, wired(|_| ()))?,
+        None => Running::start(&scene, Wiring::default())?,
     };
     let left: &[&str] = if is_dropped { &[] } else { &["orphan"] };
     scene
@@ -100,11 +100,11 @@ async fn a_claim_of_a_target_that_is_gone_is_swept(
 /// A claim of a followed target without a rollout.
 #[tokio::test]
 async fn a_claim_for_nothing_is_dropped_at_the_start() -> Result<()> {
-    let (scene, operator) = Scene::following("idle", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("idle", Wiring::default()).await?;
     operator.kill().await;
     claim(&scene, WEB, WEB, Whose::Ours).await?;
     scene.scaling.until_frozen(WEB).await?;
-    let operator = Running::start(&scene, wired(|_| ()))?;
+    let operator = Running::start(&scene, Wiring::default())?;
     scene.until_dropped().await?;
     scene.scaling.until_resumed(WEB).await?;
     operator.stop().await
@@ -113,7 +113,7 @@ async fn a_claim_for_nothing_is_dropped_at_the_start() -> Result<()> {
 /// A claim that the operator may not drop is reported on the target once it expires.
 #[tokio::test]
 async fn a_claim_that_outlives_its_time_is_told() -> Result<()> {
-    let (scene, operator) = Scene::following("overdue", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("overdue", Wiring::default()).await?;
     operator.kill().await;
     claim(&scene, WEB, WEB, Whose::OursOver).await?;
     let operator = Running::start(&scene, without_keda(&scene, &["patch"]).await?)?;
@@ -121,7 +121,7 @@ async fn a_claim_that_outlives_its_time_is_told() -> Result<()> {
     ensure!(words.contains("cannot be dropped: ") && words.contains("forbidden"), "{words}");
     wait_for_event(&scene, "PauseOverdue", &["Warning", WEB, "forbidden"]).await?;
     operator.stop().await?;
-    let operator = Running::start(&scene, wired(|_| ()))?;
+    let operator = Running::start(&scene, Wiring::default())?;
     scene.until_dropped().await?;
     scene.unnoted(Note::PauseOverdue).await?;
     assert_eq!(events(&scene, "PauseOverdue").await?.len(), 1);
@@ -131,11 +131,11 @@ async fn a_claim_that_outlives_its_time_is_told() -> Result<()> {
 /// The operator dies in mid-rollout; the next one finishes it, and drops the pause.
 #[tokio::test]
 async fn the_claim_of_a_dead_operator_is_ended_by_the_next_one() -> Result<()> {
-    let (scene, operator) = Scene::following("dies", wired(|_| ())).await?;
+    let (scene, operator) = Scene::following("dies", Wiring::default()).await?;
     scene.rolling("1.1.0").await?;
     let before = scene.until_claimed(WEB).await?;
     operator.kill().await;
-    let operator = Running::start(&scene, wired(|_| ()))?;
+    let operator = Running::start(&scene, Wiring::default())?;
     operator.ready().await?;
     assert_eq!(scene.until_claimed(WEB).await?, before);
     scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
@@ -155,7 +155,8 @@ async fn the_pauses_of_an_earlier_operator_go_with_their_marks() -> Result<()> {
         let object = if name == "marked" { object.annotation(OLD_MARK, "old") } else { object };
         scene.scaling.apply(&object).await?;
     }
-    let mut wiring = wired(|settings| settings.pause_marks = vec![OLD_MARK.to_owned()]);
+    let mut wiring = Wiring::default();
+    wiring.settings.pause_marks = vec![OLD_MARK.to_owned()];
     let access = migrating(scene.world.cluster, &[OLD_MARK]).await?;
     let config = belay_testkit::cluster::config(&access)?;
     wiring.client = Some(belay_adapters::cluster::build_client(&config, &wiring.clock)?);

@@ -45,8 +45,6 @@ pub struct AnnotatedWorkload<'a> {
 /// The optional features that this operator has enabled.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct EnabledFeatures {
-    /// Whether ScaledObjects can be paused.
-    pub scaled_objects: bool,
     /// Whether targets may set `image-check: skip`.
     pub image_check_skip: bool,
 }
@@ -182,7 +180,7 @@ impl<'a> AnnotationReader<'a> {
             .parse(Key::Image, |text| text.parse::<Repository>().map_err(|error| error.problem()));
         let containers = self.choose_containers(workload);
         let target = self.parse_target(workload);
-        let scaled_object = self.parse_scaled_object(features);
+        let scaled_object = self.parse_scaled_object();
         let fixed_tag = repo.as_ref().and_then(Source::fixed_tag);
         let is_registry = repo.as_ref().is_some_and(Source::is_registry);
 
@@ -388,13 +386,10 @@ impl<'a> AnnotationReader<'a> {
         }
     }
 
-    fn parse_scaled_object(&mut self, features: EnabledFeatures) -> Option<String> {
+    fn parse_scaled_object(&mut self) -> Option<String> {
         self.parse(AnnotationKey::ScaledObject, |text| {
             if !is_dns1123_subdomain(text) {
                 return Err("expected the name of a ScaledObject");
-            }
-            if !features.scaled_objects {
-                return Err("not supported by this version of Belay");
             }
             Ok(text.to_owned())
         })

@@ -25,9 +25,7 @@ pub(super) fn assumed_settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -
     Settings {
         prefix: prefix.clone(),
         field_manager: live.operator_manager.clone(),
-        // Enable these, so that annotations that need them count as valid. The operator checks its
-        // own configuration.
-        scaled_objects: true,
+        // Count `image-check: skip` as valid. Only the operator knows whether it permits that.
         image_check_skip: true,
         ..Settings::default()
     }
