@@ -39,7 +39,8 @@ impl Receiver {
     /// signed correctly gets 401. With 429 it asks for a wait of one second.
     pub fn start(tls: Option<&Identified>, statuses: &[u16]) -> Result<Self, TestbedError> {
         let requests = Arc::<Mutex<Vec<Request>>>::default();
-        let (log, statuses) = (requests.clone(), statuses.to_vec());
+        let log = requests.clone();
+        let statuses = statuses.to_vec();
         let server = JsonServer::answering(tls, "receiver", move |head, body| {
             let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
             let id = verify(head, body);
@@ -87,7 +88,8 @@ pub fn write_secret(folder: &Path, origin: &str) -> io::Result<()> {
 /// Returns the id of a valid message.
 fn verify(head: &Parts, body: &[u8]) -> Option<String> {
     let header = |name: &str| head.headers.get(name)?.to_str().ok();
-    let (id, timestamp) = (header("webhook-id")?, header("webhook-timestamp")?);
+    let id = header("webhook-id")?;
+    let timestamp = header("webhook-timestamp")?;
     let age = jiff::Timestamp::now().as_second() - timestamp.parse::<i64>().ok()?;
     let content = [id.as_bytes(), timestamp.as_bytes(), body].join(&b'.');
     let key = hmac::Key::new(hmac::HMAC_SHA256, KEY);

@@ -25,7 +25,8 @@ static DESCRIPTION: LazyLock<Description> = LazyLock::new(|| {
 });
 
 fn validate(schema: Value, body: &Value) -> Result<(), String> {
-    let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+    let mut compiler = Compiler::new();
+    let mut schemas = Schemas::new();
     compiler.enable_format_assertions();
     // The validator takes the operators of RFC 6570, `{/name}` and the like, for errors.
     compiler.register_format(Format { name: "uri-template", func: |_| Ok(()) });
@@ -370,7 +371,8 @@ async fn scripted_refusals_are_in_githubs_shape(#[case] reply: Reply, #[case] st
 async fn webhooks_carry_the_payloads_that_github_describes() {
     let world = World::new().await;
     let github = &world.github;
-    let (repo, tag) = (REPO.to_owned(), "v1.0.0".to_owned());
+    let repo = REPO.to_owned();
+    let tag = "v1.0.0".to_owned();
     let release = |action, tag: &str| {
         (Event::Release { repo: repo.clone(), tag: tag.to_owned(), action }, action.name())
     };

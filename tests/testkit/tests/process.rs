@@ -107,7 +107,8 @@ async fn the_api_server_alone_takes_objects_that_nobody_acts_on() -> Result<()> 
 #[tokio::test]
 async fn a_cluster_that_is_dropped_leaves_nothing_behind() -> Result<()> {
     let cluster = Cluster::start(Options::without_nodes()).await?;
-    let (folder, processes) = (cluster.run().folder().to_owned(), cluster.process_ids());
+    let folder = cluster.run().folder().to_owned();
+    let processes = cluster.process_ids();
     ensure!(processes.len() == 3, "{processes:?}");
     drop(cluster);
     wait::until("processes and folder to be gone", wait::SOON, || {

@@ -24,7 +24,8 @@ fn rest(deployment: &Deployment) -> Result<Value> {
     let mut deployment = deployment.clone();
     deployment.annotations_mut().remove(crate::bed::RELEASE);
     deployment.annotations_mut().remove("deployment.kubernetes.io/revision");
-    let (labels, annotations) = (deployment.labels().clone(), deployment.annotations().clone());
+    let labels = deployment.labels().clone();
+    let annotations = deployment.annotations().clone();
     let mut spec = serde_json::to_value(&deployment.spec)?;
     for list in ["containers", "initContainers"] {
         for container in spec["template"]["spec"][list].as_array_mut().into_iter().flatten() {

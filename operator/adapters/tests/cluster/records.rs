@@ -147,7 +147,8 @@ async fn a_write_is_refused_unless_the_object_is_the_one_that_was_seen() -> Resu
     let other = Precondition { uid: "not-this-one".into(), ..precondition(&now.metadata) };
     let missing = "web-0000000".to_owned();
     for (name, precondition) in [(&name, &stale), (&name, &other), (&missing, &stale)] {
-        let (name, precondition) = (name.clone(), precondition.clone());
+        let name = name.clone();
+        let precondition = precondition.clone();
         let status = Box::new(ReleaseStatus::default());
         let value = "{}".to_owned();
         for step in [

@@ -8,7 +8,8 @@ use crate::support::{LATEST, REPO, anonymous, github, latest, settings, values, 
 
 #[tokio::test]
 async fn the_second_answer_is_a_304_with_the_value_of_the_first() {
-    let (github, answers) = (github(), &mut Vec::new());
+    let github = github();
+    let answers = &mut Vec::new();
     let client = anonymous(&github);
     for _ in 0..2 {
         answers.push(word(&latest(&client).await));

@@ -24,7 +24,8 @@ impl Polled {
         github.publish(REPO, NewRelease::new("v1.1.0").asset("web.tgz")).unwrap();
         github.create_repository("acme/empty").unwrap();
         let token = TokenFile::new(&github.create_token("ci", &Rights::public()).unwrap());
-        let (settings, time) = (settings(&github, token.credential()), github.clone());
+        let settings = settings(&github, token.credential());
+        let time = github.clone();
         let client = ForgeClient::new(ForgeSettings {
             clock: Clock::from_fn(move || time.now()),
             ..settings

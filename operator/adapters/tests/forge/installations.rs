@@ -33,8 +33,8 @@ impl World {
         }
         github.set_private("other/public", false).unwrap();
         let app = github.create_app("belay", "acme").unwrap();
-        let (key, time) =
-            (TokenFile::new(&app.private_key.pem().replace('\n', "\r\n")), github.clone());
+        let key = TokenFile::new(&app.private_key.pem().replace('\n', "\r\n"));
+        let time = github.clone();
         let credential =
             ForgeCredential::App(AppKey { app: app.id, installation: None, key_file: key.path() });
         let settings = ForgeSettings {
@@ -71,7 +71,8 @@ async fn each_owner_has_its_own_installation_and_its_own_troubles() {
     let forge = world.forge();
     let problem = |repo| world.problem(&forge, repo);
     assert!(format!("{:?}", problem("acme/web").await).contains("installed nowhere"));
-    let (acme, beta) = (world.install("acme"), world.install("beta"));
+    let acme = world.install("acme");
+    let beta = world.install("beta");
     for repo in ["acme/web", "Beta/web", "other/public"] {
         assert_eq!(problem(repo).await, None, "{repo}");
     }
@@ -93,11 +94,12 @@ async fn each_owner_has_its_own_installation_and_its_own_troubles() {
 async fn no_fault_of_signing_in_hides_a_repository_or_outlasts_its_cause(
     #[values("/app/installations", "/app/installations/")] path: &str,
 ) {
-    let (mut world, plan) = (World::new(), FaultPlan::new());
+    let mut world = World::new();
+    let plan = FaultPlan::new();
     let relay =
         Relay::start(&plan, world.github.base_url().trim_start_matches("http://")).await.unwrap();
-    (world.settings.base, world.settings.timeout) =
-        (relay.url().parse().unwrap(), Duration::from_secs(2));
+    world.settings.base = relay.url().parse().unwrap();
+    world.settings.timeout = Duration::from_secs(2);
     world.install("acme");
     for (fault, nth) in Fault::matrix() {
         let forge = world.forge();

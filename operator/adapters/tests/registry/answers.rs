@@ -223,7 +223,8 @@ async fn slow_bytes_end_by_the_deadline_of_all_requests_together(#[case] drip: b
 #[tokio::test]
 async fn a_registry_that_is_not_there_is_a_transport_failure() {
     let fake = Fake::start(|_| found()).await;
-    let (settings, image) = (fake.settings(), fake.image());
+    let settings = fake.settings();
+    let image = fake.image();
     let gone = {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         listener.local_addr().unwrap()

@@ -19,7 +19,8 @@ async fn after_the_login_a_poll_is_one_head() {
         _ => found(),
     })
     .await;
-    let (client, image) = (fake.client(), fake.image());
+    let client = fake.client();
+    let image = fake.image();
     for _ in 0..3 {
         let credentials =
             WorkloadCredentials { pod: vec![bob()], may_use_operator_credentials: false };
@@ -48,8 +49,8 @@ async fn only_verified_and_short_labels_are_read(
     #[case] length: usize,
     #[case] expected: Result<(Option<usize>, Option<&str>), &str>,
 ) {
-    let (version, revision) =
-        ("org.opencontainers.image.version", "org.opencontainers.image.revision");
+    let version = "org.opencontainers.image.version";
+    let revision = "org.opencontainers.image.revision";
     let labels = json!({ version: "1".repeat(length), revision: "inherited" });
     let config = json!({ "os": "linux", "architecture": "amd64", "config": { "Labels": labels } })
         .to_string();

@@ -65,7 +65,8 @@ async fn two_tenants_on_one_repository_never_share() {
     assert_eq!(tokens, expected);
     let asked: Vec<_> =
         fake.lines().into_iter().filter(|line| line.starts_with("GET /token")).collect();
-    let (bob, eve) = (basic("bob", "hunter2"), basic("eve", "letmein"));
+    let bob = basic("bob", "hunter2");
+    let eve = basic("eve", "letmein");
     let expected = [bob.as_str(), &eve, "", &bob]
         .map(|login| format!("GET /token {login}").trim_end().to_owned());
     assert_eq!(asked, expected);
@@ -202,7 +203,8 @@ async fn the_next_credential_is_tried_where_one_is_refused() {
             },
         )
         .await;
-    let (client, image) = (fake.client(), fake.image());
+    let client = fake.client();
+    let image = fake.image();
     let checked = client.check(&image, &[bob(), eve()]).await;
     assert_eq!(word(&checked.presence), format!("found {DIGEST}"));
     assert_eq!(checked.secret_name.as_deref(), Some("pull-eve"));

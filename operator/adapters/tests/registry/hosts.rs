@@ -42,7 +42,8 @@ async fn an_image_at_the_unspecified_address_is_not_asked_for(#[case] host: &str
 
 #[tokio::test]
 async fn a_name_is_connected_to_at_the_address_that_was_checked() {
-    let (trap, lookups) = (Trap::new().await, Arc::new(AtomicUsize::new(0)));
+    let trap = Trap::new().await;
+    let lookups = Arc::new(AtomicUsize::new(0));
     // DNS rebinding: the name resolves to a different address on each lookup.
     let counted = lookups.clone();
     let lookup = DnsLookup::from_fn(move |_| {
@@ -120,7 +121,8 @@ async fn a_registry_cannot_name_the_chat_server_as_its_token_server(
     let challenge = format!(r#"Bearer realm="http://{}/api/session""#, chat.address);
     let fake = Fake::start(move |_| demands(&challenge)).await;
     let named = [fake.address, chat.address].map(|address| format!("http://{address}"));
-    let (mut settings, folder) = (settings(&[&named[0], &named[1]]), tempfile::tempdir().unwrap());
+    let mut settings = settings(&[&named[0], &named[1]]);
+    let folder = tempfile::tempdir().unwrap();
     let registries = is_registry.then(|| chat.address.to_string().parse().unwrap());
     let file = folder.path().join("url");
     settings.hosts =
@@ -150,7 +152,8 @@ async fn a_host_that_is_allowed_with_tls_is_not_asked_without_tls() {
 
 #[tokio::test]
 async fn a_host_that_is_named_on_one_port_is_not_open_on_others() {
-    let (trap, fake) = (Trap::new().await, Fake::start(|_| found()).await);
+    let trap = Trap::new().await;
+    let fake = Fake::start(|_| found()).await;
     let named = format!("http://registry.test:{}", fake.port());
     let client = Registry::new(settings(&[&named])).unwrap();
     let image = |port: u16| Image::parse(&format!("registry.test:{port}/acme/web:v1")).unwrap();

@@ -199,7 +199,8 @@ async fn a_token_serves_its_own_credential_until_it_is_refused(#[values(401, 403
         }
     })
     .await;
-    let (client, image) = (fake.client(), fake.image());
+    let client = fake.client();
+    let image = fake.image();
     for requests in [3, 4, 5] {
         assert_eq!(highest(&client, &image, &[bob()]).await, "1.0.2");
         assert_eq!(fake.seen().len(), requests);
@@ -292,7 +293,8 @@ mod exhaustive {
     async fn a_list_that_stays_throttled_gives_up_and_stops_no_image_check() {
         let script = |seen: &Seen| if seen.path == PATH { answer(429, &[], "") } else { found() };
         let fake = Fake::start(script).await;
-        let (client, image) = (fake.client(), fake.image());
+        let client = fake.client();
+        let image = fake.image();
         for _ in 0..2 {
             assert!(highest(&client, &image, &[]).await.contains("rate limited"));
             assert_eq!(fake.seen().len(), 5);

@@ -57,10 +57,12 @@ struct Pod {
 
 impl Pod {
     async fn new(way: Way, change: impl FnOnce(&mut RegistrySettings)) -> Self {
-        let (cloud, plan) = (Arc::new(ScriptedCloud::start(None).unwrap()), FaultPlan::new());
+        let cloud = Arc::new(ScriptedCloud::start(None).unwrap());
+        let plan = FaultPlan::new();
         let relay = Relay::start(&plan, &format!("127.0.0.1:{}", cloud.server.port)).await.unwrap();
         let host = relay.host().replace("127.0.0.1", way.host);
-        let (mut environment, time) = (cloud.environment(&relay.url()), cloud.clone());
+        let mut environment = cloud.environment(&relay.url());
+        let time = cloud.clone();
         environment.retain(|name, _| {
             name != "AWS_WEB_IDENTITY_TOKEN_FILE" || way.endpoints == IRSA.endpoints
         });
@@ -186,7 +188,8 @@ async fn no_token_is_fetched_if_the_pods_pull_secret_finds_the_image() {
 async fn the_mounted_file_is_read_for_each_check() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let pod = Pod::new(IRSA, |settings| {
-        (settings.identity, settings.credentials_file) = (None, Some(file.path().into()));
+        settings.identity = None;
+        settings.credentials_file = Some(file.path().into());
     })
     .await;
     pod.cloud.state().logins.insert(format!("robot:{SECRET}"), Timestamp::MAX);

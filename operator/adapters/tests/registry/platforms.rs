@@ -139,7 +139,8 @@ async fn an_entry_without_a_platform_may_be_for_any() {
 #[tokio::test]
 async fn thirty_workloads_cost_one_pull() {
     let fake = Fake::start(with(INDEX.to_owned(), "")).await;
-    let (client, image) = (fake.client(), fake.image());
+    let client = fake.client();
+    let image = fake.image();
     let (digest, access) = access(client.head(&image, None).await);
     futures::future::try_join_all(
         (0..30).map(|_| client.read_content(&image, &digest, &access, false)),
@@ -182,7 +183,8 @@ async fn the_configuration_gives_the_content_type_and_build_time(
         answer(200, &[("docker-content-digest", &sha256(body))], body)
     })
     .await;
-    let (client, image) = (fake.client(), fake.image());
+    let client = fake.client();
+    let image = fake.image();
     let (digest, access) = access(client.head(&image, None).await);
     let content = client.read_content(&image, &digest, &access, true).await;
     let found = match &content {
@@ -206,7 +208,8 @@ async fn an_index_whose_member_is_not_served_has_no_date() {
         answer(status, &[("docker-content-digest", &sha256(&index))], &index)
     })
     .await;
-    let (client, image) = (fake.client(), fake.image());
+    let client = fake.client();
+    let image = fake.image();
     let (digest, access) = access(client.head(&image, None).await);
     let content = client.read_content(&image, &digest, &access, true).await.unwrap();
     assert!(matches!(content, Content::Image { built: None, .. }), "{content:?}");

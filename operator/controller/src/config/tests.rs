@@ -180,7 +180,8 @@ fn the_options_of_a_webhook_must_name_it(#[case] words: &str, #[case] problem: O
     match (config(&format!("--notify-dir /etc/team,/etc/all {words}")), problem) {
         (Ok(config), None) => {
             let all = config.options.notify.unwrap().subscriptions;
-            let (namespaces, types) = (vec!["pay".to_owned()], vec![EventKind::Resumed]);
+            let namespaces = vec!["pay".to_owned()];
+            let types = vec![EventKind::Resumed];
             assert_eq!(all["team"], Subscription { namespaces, types, format: Format::Text });
             assert_eq!(all["all"], Subscription::default());
         }

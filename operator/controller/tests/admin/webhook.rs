@@ -24,10 +24,11 @@ async fn deliveries_are_checked_before_anything_is_taken_from_them() {
     let (file, (sender, hints)) = (tempfile::NamedTempFile::new().unwrap(), mpsc::channel());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (url, hint) = (format!("http://{address}/"), move |hint: Hint| {
+    let url = format!("http://{address}/");
+    let hint = move |hint: Hint| {
         let Hint::Github(repo) = hint else { panic!("{hint:?}") };
         sender.send(repo.to_string()).unwrap();
-    });
+    };
     tokio::spawn(serve_webhook(listener, file.path().to_owned(), hint, pending()));
 
     assert_eq!(good().secret("").deliver(&url).await.unwrap(), 503);
@@ -48,7 +49,8 @@ async fn deliveries_are_checked_before_anything_is_taken_from_them() {
         assert_eq!(hints.try_recv().ok().as_deref(), is_hint.then_some("acme/web"));
     }
 
-    let (mut stream, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let mut answer = String::new();
     let head =
         "POST / HTTP/1.1\r\nX-Hub-Signature-256: sha256=00\r\nContent-Length: 1048577\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
@@ -64,7 +66,8 @@ async fn a_registry_needs_the_secret_in_its_path_and_is_heard_unless_it_moves_no
     let hint = move |hint| sender.send(hint).unwrap();
     tokio::spawn(serve_webhook(listener, file.path().to_owned(), hint, pending()));
     let send = async |line: &str, body: &str| {
-        let (mut stream, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let mut answer = String::new();
         let request = format!("{line} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.read_to_string(&mut answer).await.unwrap();
@@ -99,8 +102,8 @@ async fn a_registry_needs_the_secret_in_its_path_and_is_heard_unless_it_moves_no
     }
 
     let event = |action, target| json!({ "action": action, "target": target });
-    let (blob, tagged) =
-        (json!({ "digest": "sha256:1" }), json!({ "digest": "sha256:2", "tag": "main" }));
+    let blob = json!({ "digest": "sha256:1" });
+    let tagged = json!({ "digest": "sha256:2", "tag": "main" });
     for (body, is_hint) in [
         (json!({ "events": [event("pull", &tagged)] }), false),
         (json!({ "events": [event("push", &blob), event("mount", &blob)] }), false),

@@ -26,7 +26,8 @@ fn registry(tags: &[&str]) -> String {
 fn tags_are_explained_without_github() {
     let github = github(&[]);
     let host = registry(&["1.0.0", "1.1.0", "1.1.0-slim", "2.0.0", "9999", "latest"]);
-    let (repo, allow) = (format!("oci://{host}/acme/web"), format!("--allow-host=http://{host}"));
+    let repo = format!("oci://{host}/acme/web");
+    let allow = format!("--allow-host=http://{host}");
     let explained = json(&github, &[&repo, &allow, "--range=^1", "--running=1.0.0"]);
     let expected = ["2.0.0 Range", "1.1.0 free", "1.0.0 Lower"].map(str::to_owned).to_vec();
     assert_eq!(candidates(&explained), (expected, Some("1.1.0")));

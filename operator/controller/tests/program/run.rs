@@ -42,7 +42,8 @@ impl Program {
         log.read_line(&mut line).unwrap();
         let serving: Value = serde_json::from_str(&line).unwrap_or_else(|_| panic!("{line}"));
         let address = |name: &str| serving[name].as_str().unwrap().parse().unwrap();
-        let (health, admin) = (address("health"), address("admin"));
+        let health = address("health");
+        let admin = address("admin");
         Self { child, log, health, admin, _folder: folder }
     }
 

@@ -120,9 +120,11 @@ fn waits_that_the_spec_asks_for_do_not_count_against_the_deadline(
     #[case] deadline: i64,
 ) {
     let set = stateful_set(&json!({ "minReadySeconds": min_ready }), [3, 1, 2]);
-    let (deleting, grace_ends) = (grace_ends.is_some(), grace_ends.map(at));
+    let deleting = grace_ends.is_some();
+    let grace_ends = grace_ends.map(at);
     let ending = PodFacts { deleting, grace_ends, ..old(ready(pod("db-1", -90))) };
-    let (before, after) = (with_pods(set.clone(), &[ending]), with_pods(set, &[]));
+    let before = with_pods(set.clone(), &[ending]);
+    let after = with_pods(set, &[]);
     let samples = [(1, before), (deadline - 1, after.clone()), (deadline, after)];
     assert_eq!(replay(&terms(), &samples).0, ["rolling", "rolling", "failed DeadlineExceeded"]);
 }
@@ -130,7 +132,8 @@ fn waits_that_the_spec_asks_for_do_not_count_against_the_deadline(
 #[test]
 fn the_deadline_does_not_run_while_a_rollback_waits_for_a_stuck_pod() {
     let set = |pod| with_pods(stateful_set(&json!({}), [3, 2, 2]), &[pod]);
-    let (stuck, replaced) = (set(broken("db-2")), set(pod("db-2", 5000)));
+    let stuck = set(broken("db-2"));
+    let replaced = set(pod("db-2", 5000));
     let samples =
         [(1, &stuck), (4000, &stuck), (5000, &replaced), (5599, &replaced), (5600, &replaced)];
     let terms = RolloutLimits { is_rollback: true, ..terms() };

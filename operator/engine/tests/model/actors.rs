@@ -35,9 +35,12 @@ impl World {
         self.now = first.now;
         self.deployment.created =
             if first.target().is_some() { first.now } else { first.deployment.created };
-        (self.github, self.fixed_tag) = (first.github.clone(), first.fixed_tag.clone());
-        (self.registry, self.pushed) = (first.registry.clone(), first.pushed.clone());
-        (self.cached, self.was_deleted) = (first.cached.clone(), first.was_deleted.clone());
+        self.github = first.github.clone();
+        self.fixed_tag = first.fixed_tag.clone();
+        self.registry = first.registry.clone();
+        self.pushed = first.pushed.clone();
+        self.cached = first.cached.clone();
+        self.was_deleted = first.was_deleted.clone();
         self.cleanup = first.cleanup.clone();
 
         for key in crate::promises::SHARED {
@@ -122,8 +125,10 @@ impl World {
     }
 
     pub(crate) fn end_outages(&mut self) {
-        (self.source_is_down, self.registry_is_down) = (false, false);
-        (self.keda.is_down, self.keda.is_unreadable) = (false, false);
+        self.source_is_down = false;
+        self.registry_is_down = false;
+        self.keda.is_down = false;
+        self.keda.is_unreadable = false;
         // Belay would keep retrying, and the model counts a refused apply as a write.
         self.unsigned.clear();
         self.show_source();
@@ -145,8 +150,8 @@ impl World {
             let image = self.image_of("1.0.0");
             let now = self.now;
             for container in &mut self.deployment.containers {
-                (container.image, container.owners) =
-                    (image.clone(), [("helm".to_owned(), now)].into());
+                container.image = image.clone();
+                container.owners = [("helm".to_owned(), now)].into();
             }
             self.by_person = None;
         }
@@ -156,7 +161,9 @@ impl World {
             self.keda.objects = vec![ScaledObject::new("web", self.next + 1)];
         }
 
-        (self.deployment.paused, self.has_no_room, self.cached) = (false, false, None);
+        self.deployment.paused = false;
+        self.has_no_room = false;
+        self.cached = None;
         self.annotate("hold", None);
         self.scale_to(2);
     }
@@ -281,7 +288,9 @@ impl World {
         }
         deployment.release = None;
         deployment.release_by.clear();
-        (deployment.replicas, deployment.updated, deployment.available) = (0, 0, 0);
+        deployment.replicas = 0;
+        deployment.updated = 0;
+        deployment.available = 0;
         self.by_person = None;
         self.touch(false);
     }

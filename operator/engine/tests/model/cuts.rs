@@ -196,7 +196,8 @@ fn check_outcome(world: &World, story: Story) -> Result<(), String> {
     if world.image() != image(wanted) {
         return Err(format!("{} runs", world.image()));
     }
-    let (ready, verdict) = (ready(world), verdict(world, &format!("v{wanted}")));
+    let ready = ready(world);
+    let verdict = verdict(world, &format!("v{wanted}"));
     if !["Ready", "RolledBack"].contains(&ready.as_str())
         || verdict != Some(belay_api::gates::Verdict::Healthy)
     {

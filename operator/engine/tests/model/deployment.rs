@@ -256,8 +256,9 @@ impl World {
             deployment.last_update = self.now;
             deployment.reason = "ReplicaSetUpdated";
         }
-        (deployment.replicas, deployment.updated, deployment.available) =
-            (replicas, updated, available);
+        deployment.replicas = replicas;
+        deployment.updated = updated;
+        deployment.available = available;
 
         if updated == deployment.wanted && replicas == updated && available == updated {
             deployment.reason = "NewReplicaSetAvailable";

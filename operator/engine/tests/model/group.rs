@@ -727,7 +727,8 @@ fn a_restart_in_a_split_group_gets_its_whole_deadline() {
     group.work(2_000).unwrap();
     let web = &mut group.members[WEB];
     // Its new pods find no node, and Kubernetes reports no progress for a StatefulSet.
-    (web.has_no_room, web.deployment.reports_progress) = (true, false);
+    web.has_no_room = true;
+    web.deployment.reports_progress = false;
     web.deployment.env += 1;
     web.touch(true);
     group.work(599).unwrap();

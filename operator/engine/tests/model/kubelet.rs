@@ -272,7 +272,9 @@ impl World {
             pod.ready = false;
             pod.ready_changed = Some(self.now);
         } else {
-            (pod.waiting, pod.restarts, pod.crashes) = (None, 0, 0);
+            pod.waiting = None;
+            pod.restarts = 0;
+            pod.crashes = 0;
         }
         self.touch(false);
     }

@@ -254,7 +254,8 @@ impl Namespace {
 
         let observed = &mut self.members[index].observed;
         let neighbours = value_mut(&mut observed.neighbours);
-        (neighbours.group, neighbours.is_frozen) = (group, self.is_frozen);
+        neighbours.group = group;
+        neighbours.is_frozen = self.is_frozen;
         observed.automation.dry_runs = dry_runs;
     }
 
@@ -282,7 +283,8 @@ impl Namespace {
                     }
                     let (effects, plan) = self.reconcile(index, Crash::Never)?;
                     if effects.wrote {
-                        (last_write, idle_wakes) = (now, 0);
+                        last_write = now;
+                        idle_wakes = 0;
                     }
 
                     let fingerprint = self.group.fingerprint(&self.members[index].settings);

@@ -399,7 +399,8 @@ impl Namespace {
     }
 
     fn begin(&mut self, index: usize, version: &str) -> &mut BTreeSet<String> {
-        let (key, uid) = (self.key(index, version), self.members[index].deployment.uid());
+        let key = self.key(index, version);
+        let uid = self.members[index].deployment.uid();
         let moved = self.ledger.begun.entry(key).or_default();
         if moved.contains(&uid) {
             moved.clear();
@@ -485,7 +486,8 @@ impl Namespace {
             ));
         }
 
-        let (before, after) = (old.activations.last(), new.activations.last());
+        let before = old.activations.last();
+        let after = new.activations.last();
         if before.map(|run| run.ordinal) != after.map(|run| run.ordinal) {
             let was_active =
                 find(&old.conditions, "Active").is_some_and(|active| active.status == "True");

@@ -36,7 +36,8 @@ fn restore(world: &mut World, saved: &Release, keeps_status: bool) {
 #[test]
 fn a_slow_restore_in_any_order_never_deploys_the_blocked_release() {
     for seed in 0..16 {
-        let (mut world, mut rng) = (backed_up(), Rng::new(seed));
+        let mut world = backed_up();
+        let mut rng = Rng::new(seed);
         let saved: Vec<Release> = world.releases().cloned().collect();
         let workload = world.deployment.clone();
         value_mut(&mut world.observed.releases).clear();
@@ -44,7 +45,8 @@ fn a_slow_restore_in_any_order_never_deploys_the_blocked_release() {
         world.forget_memory();
         world.recreate_workload();
         let restored = &mut world.deployment;
-        (restored.containers, restored.release) = (workload.containers, workload.release);
+        restored.containers = workload.containers;
+        restored.release = workload.release;
         restored.release_by = workload.release_by;
         let mut requests: Vec<_> = saved.iter().chain(&saved).collect();
         while !requests.is_empty() {

@@ -53,8 +53,8 @@ fn a_run_is_owned_by_its_release_and_has_its_arguments_filled_in() {
     case.record("a", "deployment-start-time", &at(1_700_000_005).to_string());
     case.release_mut("a").metadata.labels = from_value(json!({ "service": "web" })).unwrap();
     case.analysis().instance_id = Some("eu".to_owned());
-    let (list, default) =
-        (json!([{ "name": "errors" }]), json!({ "name": "label_team", "value": "any" }));
+    let list = json!([{ "name": "errors" }]);
+    let default = json!({ "name": "label_team", "value": "any" });
     let args = json!([{ "name": "pre-release-timestamp" }, { "name": "label_service", "valueFrom": {} }, default]);
     let mut spec =
         json!({ "metrics": list, "dryRun": list, "measurementRetention": list, "args": args });

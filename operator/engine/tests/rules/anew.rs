@@ -84,7 +84,9 @@ fn a_workload_that_came_back_with_the_same_image_is_judged_again() {
     let mut case = recreated("1.1.0");
     // The new workload has no pods yet.
     let rollout = &mut case.workload().rollout;
-    (rollout.replicas, rollout.updated, rollout.available) = (1, 1, 0);
+    rollout.replicas = 1;
+    rollout.updated = 1;
+    rollout.available = 0;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(case.reason("Ready").as_deref(), Some("Progressing"));
     assert_eq!((case.last("v1.1.0").ordinal, case.verdict("v1.1.0")), (2, None));

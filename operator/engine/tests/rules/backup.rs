@@ -120,7 +120,8 @@ fn back_up(case: &mut Case) {
     let now = case.now;
     case.observed.target = Fact::known(None, at(now));
     let workload = case.workload();
-    (workload.uid, workload.created) = ("restored".to_owned(), at(now));
+    workload.uid = "restored".to_owned();
+    workload.created = at(now);
 }
 
 /// The target ran 1.0.0 to 1.3.0, and a user rolled back to 1.1.0.
@@ -149,7 +150,8 @@ fn a_restore_in_any_order_moves_nothing_and_leaves_a_way_back(
         case.workload().annotation_owners.clone_from(&owner);
         case.workload().containers[0].owners = owner;
     }
-    let (releases, mut rollbacks) = (take(case.releases()), take(case.rollbacks()));
+    let releases = take(case.releases());
+    let mut rollbacks = take(case.rollbacks());
     for next in order {
         assert_eq!(applies(&case.work(90)), []);
         match releases.get(next) {

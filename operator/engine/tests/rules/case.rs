@@ -348,7 +348,9 @@ impl Case {
         let now = self.now;
         let rollout = &mut self.workload().rollout;
         let wanted = rollout.desired_replicas;
-        (rollout.replicas, rollout.updated, rollout.available) = (wanted, wanted, wanted);
+        rollout.replicas = wanted;
+        rollout.updated = wanted;
+        rollout.available = wanted;
         rollout.progressing = Some(ProgressingFacts {
             reason: "NewReplicaSetAvailable".to_owned(),
             last_update: Some(at(now)),
@@ -359,7 +361,9 @@ impl Case {
     pub(crate) fn hang(&mut self) {
         let now = self.now;
         let rollout = &mut self.workload().rollout;
-        (rollout.replicas, rollout.updated, rollout.available) = (3, 1, 2);
+        rollout.replicas = 3;
+        rollout.updated = 1;
+        rollout.available = 2;
         rollout.progressing = Some(ProgressingFacts {
             reason: "ReplicaSetUpdated".to_owned(),
             last_update: Some(at(now)),

@@ -16,8 +16,9 @@ use crate::case::{Case, DAY, at, name_of};
 fn asked(driver: Driver, options: Value) -> Case {
     let mut case = Case::pipeline(&["1234567", "b"]);
     let spec = case.request_rollback("back", "", User);
-    (spec.driver, spec.deployment_options, spec.reason) =
-        (driver, from_value(options).unwrap(), "é".repeat(200));
+    spec.driver = driver;
+    spec.deployment_options = from_value(options).unwrap();
+    spec.reason = "é".repeat(200);
     case
 }
 
@@ -134,7 +135,8 @@ fn when_the_pipeline_deploys_meanwhile_the_last_deployment_is_active(
     let mut case = asked(Github, json!({}));
     case.reconcile_until_idle();
     case.deploy("c");
-    (case.outside.state, case.outside.finished) = (Some(state), Some(at(case.now + finished)));
+    case.outside.state = Some(state);
+    case.outside.finished = Some(at(case.now + finished));
     case.work(DAY);
     assert_eq!(
         (&*case.outcome("back"), &*case.says(active, "Active").0),
@@ -174,7 +176,8 @@ fn a_release_that_cannot_be_deployed_is_rejected_without_a_call(
 ) {
     let mut case = asked(driver, options);
     let revision = &mut case.release_mut("1234567").spec.config.revisions[0];
-    (revision.type_, revision.source) = (Some(kind.to_owned()), Some(source.to_owned()));
+    revision.type_ = Some(kind.to_owned());
+    revision.source = Some(source.to_owned());
     case.reconcile_until_idle();
     let message = case.rollback("back").status.unwrap().message.unwrap();
     assert!(message.contains(why), "{message}");

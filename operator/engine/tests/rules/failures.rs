@@ -448,7 +448,10 @@ fn a_release_that_failed_on_another_target_is_not_started(
 fn at_zero_replicas_a_release_is_active_and_the_next_one_may_come() {
     let mut case = Case::new();
     let rollout = &mut case.workload().rollout;
-    (rollout.desired_replicas, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
+    rollout.desired_replicas = 0;
+    rollout.replicas = 0;
+    rollout.updated = 0;
+    rollout.available = 0;
     case.publish("v1.1.0");
     case.work(100);
     assert_eq!(case.live(), image("1.1.0"));

@@ -390,7 +390,8 @@ fn labels_tell_digests_apart(
 fn containers_with_unrelated_digests_are_refused(#[case] other: &str) {
     let mut case = Case::on_bare_main();
     let mut second = case.workload().containers[0].clone();
-    (second.live.name, second.live.image) = ("worker".parse().unwrap(), other.to_owned());
+    second.live.name = "worker".parse().unwrap();
+    second.live.image = other.to_owned();
     case.workload().containers.push(second);
     case.annotate(AnnotationKey::Container, "app, worker");
     assert!(!writes_workload(&case.work(HOUR)));

@@ -25,7 +25,9 @@ fn a_candidate_waits_until_a_foreign_rollout_is_complete() {
     assert_eq!(case.gate("v1.1.0"), Some(Gate::InFlight));
     assert_eq!(case.reason("Progressing").as_deref(), Some("Rolling"));
     let rollout = &mut case.workload().rollout;
-    (rollout.replicas, rollout.updated, rollout.available) = (2, 2, 2);
+    rollout.replicas = 2;
+    rollout.updated = 2;
+    rollout.available = 2;
     assert_eq!(applies(&case.work(1)), [(image("1.1.0"), false)]);
 }
 
@@ -44,7 +46,9 @@ fn a_stuck_foreign_rollout_without_a_newer_release_is_reported_as_broken() {
     assert_eq!(case.work(HOUR), []);
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
     let rollout = &mut case.workload().rollout;
-    (rollout.replicas, rollout.updated, rollout.available) = (2, 2, 2);
+    rollout.replicas = 2;
+    rollout.updated = 2;
+    rollout.available = 2;
     case.reconcile_until_idle();
     assert_eq!((case.stalled(), case.reason("Ready").as_deref()), (None, Some("Ready")));
 }

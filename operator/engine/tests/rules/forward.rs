@@ -383,7 +383,8 @@ fn an_estimate_of_other_targets_can_hold_an_update_but_is_never_reported(
     let before = case.status().clone();
     case.publish("v1.1.0");
     let neighbours = case.neighbours();
-    (neighbours.other_targets_accuracy, neighbours.rollouts_elsewhere) = (accuracy, rollouts);
+    neighbours.other_targets_accuracy = accuracy;
+    neighbours.rollouts_elsewhere = rollouts;
     neighbours.failed_elsewhere.extend(has_failed.then(|| "v1.1.0".to_owned()));
     assert_eq!(writes_workload(&case.work(100)), moves);
     assert_eq!(*case.status() != before, moves);
@@ -428,7 +429,8 @@ fn an_activation_begins_with_its_apply_however_late_it_is_seen() {
     let applied = case.now;
     case.wait(7);
     case.reconcile_until_idle();
-    let (old, new) = (case.last("v1.0.0"), case.last("v1.1.0"));
+    let old = case.last("v1.0.0");
+    let new = case.last("v1.1.0");
     let ended = old.end_time.map(|time| time.0.as_second());
     assert_eq!((ended, new.start_time.0.as_second()), (Some(applied), applied));
 }

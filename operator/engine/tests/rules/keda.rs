@@ -127,7 +127,9 @@ impl Case {
             let uid = object.uid.clone();
             let version = object.resource_version.clone();
             if let Some(facts) = &mut object.claim {
-                (facts.mode, facts.uid, facts.resource_version) = (mode, uid, version);
+                facts.mode = mode;
+                facts.uid = uid;
+                facts.resource_version = version;
             }
         }
         self.observed.claims =

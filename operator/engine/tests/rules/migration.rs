@@ -90,7 +90,8 @@ impl Case {
 
     fn show_pod(&mut self, pod: PodState, trouble: Option<&str>) {
         let job = self.jobs.all.values_mut().next().unwrap();
-        (job.pod, job.trouble) = (pod, trouble.map(str::to_owned));
+        job.pod = pod;
+        job.trouble = trouble.map(str::to_owned);
         self.work(20);
     }
 

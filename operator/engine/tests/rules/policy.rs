@@ -83,8 +83,8 @@ fn the_rollback_of_a_policy_follows_its_template() {
     let mut case = pipeline(DeployState::Succeeded);
     case.judge("b", "Smoke", "False");
     case.reconcile_until_idle();
-    let (made, policy) =
-        (case.rollbacks()[0].clone(), case.observed.automation.policies[0].status.clone().unwrap());
+    let made = case.rollbacks()[0].clone();
+    let policy = case.observed.automation.policies[0].status.clone().unwrap();
     let expected = json!({
         "toReleaseRef": { "target": "web" }, "reason": "b has Smoke=False", "timeout": "20m",
         "initiatedBy": { "principal": "policy p0", "type": "system" },
@@ -235,7 +235,8 @@ fn a_policy_reports_at_once_what_would_reject_its_rollback_and_stays_armed(
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("RollbackBlocked"), ["True/CannotRollBack"]);
     case.template_spec().driver = Some(Driver::Github);
-    (case.outside.drivers, case.outside.first_state) = (drivers, None);
+    case.outside.drivers = drivers;
+    case.outside.first_state = None;
     assert_eq!(case.policies("Automated"), [LATCHED]);
     assert_eq!(case.says("a", "Active").0, "True/Annotated");
 }

@@ -34,8 +34,8 @@ impl Case {
     }
 
     fn push_index(&mut self, index: char, manifest: char) {
-        let (index_manifests, manifests_for_nodes) =
-            (vec![digest(manifest), digest('9')], vec![digest(manifest)]);
+        let index_manifests = vec![digest(manifest), digest('9')];
+        let manifests_for_nodes = vec![digest(manifest)];
         self.push_with(
             index,
             ImageDetails { index_manifests, manifests_for_nodes, ..ImageDetails::default() },

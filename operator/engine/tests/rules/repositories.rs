@@ -103,7 +103,8 @@ fn images_that_a_person_set_in_both_containers_can_be_adopted() {
     let mut case = Case::with_assets("1.0.0");
     case.write("kubectl-set", false, &image("1.0.1"));
     let second = &mut case.workload().containers[1];
-    (second.live.image, second.owners) = (assets("1.0.1"), vec![held_by("kubectl-set", false, 0)]);
+    second.live.image = assets("1.0.1");
+    second.owners = vec![held_by("kubectl-set", false, 0)];
     case.serve_assets("1.1.0", 'c');
     assert_eq!(applies(&case.work(100)), []);
     case.annotate(AnnotationKey::Adopt, &format!("kubectl-set={}", image("1.0.1")));

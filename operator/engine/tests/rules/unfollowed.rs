@@ -20,7 +20,8 @@ fn rollback(driver: Driver) -> Rollback {
 
 fn step(rollback: &Rollback) -> Option<Step> {
     let mut case = Case::pipeline(&[]);
-    (case.now, case.outside.drivers) = (7, Some(belay_engine::driver::Drivers::default()));
+    case.now = 7;
+    case.outside.drivers = Some(belay_engine::driver::Drivers::default());
     case.rollbacks().push(rollback.clone());
     case.plan().step
 }

@@ -41,7 +41,8 @@ fn a_rollback_to_an_image_without_a_version_stays(
     #[values(":latest", ":main", "", &format!("@{}", digest('c')))] suffix: &str,
     #[values(None, Some("helm"))] manager: Option<&str>,
 ) {
-    let (mut case, first) = (Case::bare("any"), format!("ghcr.io/acme/web{suffix}"));
+    let mut case = Case::bare("any");
+    let first = format!("ghcr.io/acme/web{suffix}");
     case.workload().containers[0].live.image.clone_from(&first);
     case.annotate(AnnotationKey::Range, "^1");
     case.publish("v1.1.0");

@@ -165,7 +165,9 @@ fn what_runs_becomes_the_baseline_once_it_is_complete(
     let mut case = Case::bare("1.0.0");
     let rollout = &mut case.workload().rollout;
     rollout.desired_replicas = wanted;
-    (rollout.replicas, rollout.updated, rollout.available) = (replicas, updated, available);
+    rollout.replicas = replicas;
+    rollout.updated = updated;
+    rollout.available = available;
     let steps = case.work(300);
     assert!(!writes_workload(&steps));
     assert_eq!(case.has_release("v1.0.0"), is_complete);

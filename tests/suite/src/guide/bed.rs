@@ -191,7 +191,8 @@ impl Bed {
         })?;
         let values = work.join("charts/belay/values.yaml");
         let registry = self.desk.registry.host();
-        let (private, chat) = (self.private.host(), self.chat.origin());
+        let private = self.private.host();
+        let chat = self.chat.origin();
         let github = self.desk.github.base_url();
         let mut text = fs::read_to_string(&values)?;
         for (old, new) in [

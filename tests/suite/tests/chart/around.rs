@@ -117,8 +117,8 @@ fn selects(object: &Value, labels: &Value) -> Result<bool> {
 #[tokio::test]
 async fn prometheus_finds_the_operator_by_its_service() -> Result<()> {
     let objects = everything().await?;
-    let (monitor, service) =
-        (object_of_kind(&objects, "ServiceMonitor")?, object_of_kind(&objects, "Service")?);
+    let monitor = object_of_kind(&objects, "ServiceMonitor")?;
+    let service = object_of_kind(&objects, "Service")?;
     let labels = &service["metadata"]["labels"];
     ensure!(selects(labels, &monitor["spec"]["selector"]["matchLabels"])?, "{monitor}");
     let template = &deployment(&objects)?["spec"]["template"];

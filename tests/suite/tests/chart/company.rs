@@ -39,10 +39,11 @@ pub(crate) fn workload(name: &str, repo: &str, image: &str) -> Workload {
 impl Company {
     pub(crate) async fn start() -> Result<Self> {
         let shop = Bed::apart("shop").await?;
-        let (cluster, github) = (shop.world.cluster, &shop.github);
+        let cluster = shop.world.cluster;
+        let github = &shop.github;
         let cloud = ScriptedCloud::start(Some(cluster.authority()))?;
-        let (proxy, home) =
-            (EgressProxy::start(cloud.server.port).await?, cluster.namespace("belay").await?);
+        let proxy = EgressProxy::start(cloud.server.port).await?;
+        let home = cluster.namespace("belay").await?;
         github.set_private(REPO, true)?;
         let app = github.create_app("belay", "acme")?;
         github.install_app("belay", "acme", &Rights::read([REPO]).everywhere())?;

@@ -23,7 +23,8 @@ fn send(company: &Company, replica: &str, signal: Signal) -> Result<()> {
 /// Signals the leader once it has applied v1.1.0, and lets the standby finish. Returns the old
 /// leader.
 async fn interrupt(company: &Company, signal: Signal) -> Result<String> {
-    let (shop, first) = (&company.shop, company.leader().await?);
+    let shop = &company.shop;
+    let first = company.leader().await?;
     shop.publish("v1.1.0")?;
     shop.wait_for_image("web", &format!("{ECR}/shop/web:1.1.0")).await?;
     send(company, &first, signal)?;
@@ -60,7 +61,8 @@ mod exhaustive {
     async fn a_leader_that_was_frozen_for_a_minute_ends_without_a_write() -> Result<()> {
         let company = Company::start().await?;
         let first = interrupt(&company, Signal::STOP).await?;
-        let (frozen, minute) = (Instant::now(), Duration::from_mins(1));
+        let frozen = Instant::now();
+        let minute = Duration::from_mins(1);
         wait::until("a minute to pass", 2 * minute, || async {
             (frozen.elapsed() >= minute).then_some(()).ok_or("less")
         })

@@ -161,8 +161,8 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
     let accepted = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r",
         "belay.dev/helm-upgrade": r#"{"images":["web:0"],"unguarded":["host:5000/web:1"]}"# });
     let not_updated = json!({ "belay.dev/repo": "a/b" });
-    let (by_digest, other_namespace) =
-        (format!("app=host:5000/web:2@{DIGEST}"), format!("app=host:5000/web:1 -n {elsewhere}"));
+    let by_digest = format!("app=host:5000/web:2@{DIGEST}");
+    let other_namespace = format!("app=host:5000/web:1 -n {elsewhere}");
     // Each case gives the annotations and the creator of a Deployment, the writer of a change, the
     // change, and whether it is refused.
     let rows = [
@@ -291,11 +291,10 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
         field_manager: Some(manager.to_owned()),
         dry_run: false,
     };
-    let (repo, none) = (json!({ "belay.dev/repo": "a/b" }), json!({}));
-    let (patched, narrowed) = (
-        json!({ "belay.dev/release": "r" }),
-        json!({ "belay.dev/release": "r", "belay.dev/repo": "a/b", "belay.dev/container": "other" }),
-    );
+    let repo = json!({ "belay.dev/repo": "a/b" });
+    let none = json!({});
+    let patched = json!({ "belay.dev/release": "r" });
+    let narrowed = json!({ "belay.dev/release": "r", "belay.dev/repo": "a/b", "belay.dev/container": "other" });
     // Each case gives who set `repo`, what Helm writes (the annotations of the workload and its
     // pods, and the tag), and whether that is refused. A replacement also removes `release`.
     let rows = [

@@ -53,7 +53,8 @@ mod exhaustive {
         let operator = cluster.client(&cluster.token_of(&namespace, OPERATOR).await?)?;
         let jobs: Api<Job> = Api::namespaced(operator, &namespace);
         let admin: Api<Job> = Api::namespaced(cluster.admin()?, &namespace);
-        let (post, good) = (PostParams::default(), job(&json!({}))?);
+        let post = PostParams::default();
+        let good = job(&json!({}))?;
         ensure!(is_refused_by(&jobs.create(&post, &good).await, "cannot create resource"));
 
         install(true).await?;

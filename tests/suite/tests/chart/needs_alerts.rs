@@ -119,7 +119,8 @@ fn filled(template: &str) -> String {
 
 #[tokio::test]
 async fn each_rule_fires_for_its_own_trouble_and_no_other() -> Result<()> {
-    let (cluster, folder) = (Cluster::shared().await?, tempfile::tempdir()?);
+    let cluster = Cluster::shared().await?;
+    let folder = tempfile::tempdir()?;
     let file = rules(cluster, NAMESPACE).await?;
     let rules = file["groups"][0]["rules"].as_array().context("no rules")?;
     let names: BTreeSet<_> = rules.iter().filter_map(|rule| rule["alert"].as_str()).collect();
@@ -174,7 +175,8 @@ async fn each_rule_fires_for_its_own_trouble_and_no_other() -> Result<()> {
 #[tokio::test]
 async fn prometheus_notices_an_operator_that_has_stopped() -> Result<()> {
     let cluster = bed::cluster().await?;
-    let (bed, folder) = (Bed::new("alert").await?, tempfile::tempdir()?);
+    let bed = Bed::new("alert").await?;
+    let folder = tempfile::tempdir()?;
     let installation = Installation::new(values(&bed, Scope::Namespace));
     let operator = HostedOperator::install(cluster, &bed.namespace, installation).await?;
     let mut file = rules(cluster, &bed.namespace).await?;
@@ -204,7 +206,8 @@ async fn prometheus_notices_an_operator_that_has_stopped() -> Result<()> {
         anyhow::Ok(serde_json::from_str::<Value>(&text)?["data"].take())
     };
     bed.wait("a scrape, and no alert", || async {
-        let (leader, alerts) = (get("query?query=belay_leader").await?, get("alerts").await?);
+        let leader = get("query?query=belay_leader").await?;
+        let alerts = get("alerts").await?;
         ensure!(
             leader["result"][0]["value"][1] == "1" && alerts["alerts"] == json!([]),
             "{leader} {alerts}"

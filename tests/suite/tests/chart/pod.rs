@@ -52,7 +52,8 @@ fn everything() -> Value {
 #[tokio::test]
 async fn both_helms_render_the_same(#[case] values: Value) -> Result<()> {
     let [three, four] = HELMS;
-    let (three, four) = (render(three, &values).await?, render(four, &values).await?);
+    let three = render(three, &values).await?;
+    let four = render(four, &values).await?;
     ensure!(!three.is_empty());
     assert_eq!(three, four);
     Ok(())
@@ -316,7 +317,8 @@ async fn the_name_is_one_everywhere(
     let known = |found: &&&str| **found != hook && **found != wide_hook;
     ensure!(hooks.len() == 10 && !hooks.iter().any(|found| known(&found)), "{hooks:?}");
     let wide = format!("{NAMESPACE}:{name}");
-    let (account, role) = (name, name);
+    let account = name;
+    let role = name;
     // Each binding names itself, its role, and the account.
     assert_eq!(names, [account, &wide, &wide, &wide, account, role, name, role, account, name]);
     ensure!(text.contains(&format!("--lease-name={name}")), "{text}");

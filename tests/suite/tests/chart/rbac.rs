@@ -51,7 +51,8 @@ fn rows(rule: &Value, text: &mut String) -> Result<()> {
     let known = ["apiGroups", "resources", "resourceNames", "verbs"];
     let keys = rule.as_object().context("a rule that is no object")?;
     ensure!(keys.keys().all(|key| known.contains(&key.as_str())), "{rule}");
-    let (verbs, names) = (words("verbs").join(" "), words("resourceNames").join(" "));
+    let verbs = words("verbs").join(" ");
+    let names = words("resourceNames").join(" ");
     for group in words("apiGroups") {
         for resource in words("resources") {
             let full =

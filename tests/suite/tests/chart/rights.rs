@@ -197,7 +197,8 @@ impl Installed {
     }
 
     async fn expect(&self, namespace: &str, tables: &[&'static str]) -> Result<()> {
-        let (found, wanted) = (self.all(namespace).await?, rights(tables)?);
+        let found = self.all(namespace).await?;
+        let wanted = rights(tables)?;
         let surplus: Vec<_> = found.difference(&wanted).collect();
         let missing: Vec<_> = wanted.difference(&found).collect();
         ensure!(
@@ -249,7 +250,8 @@ async fn rules_are_limited_to_resource_names_where_possible(#[case] scope: &str)
     let values = json!({ "scope": scope, "annotationPrefix": bed::OTHER_PREFIX });
     let installed = Installed::with(values).await?;
     let own = installed.namespace.clone();
-    let (leases, crds) = ("leases.coordination.k8s.io", RESOURCES[38]);
+    let leases = "leases.coordination.k8s.io";
+    let crds = RESOURCES[38];
     let account = "serviceaccounts";
     for (namespace, verb, resource, name, allowed) in [
         (own.as_str(), "update", leases, OPERATOR, true),

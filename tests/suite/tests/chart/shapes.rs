@@ -116,7 +116,8 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     let quoted = || said.split('`').skip(1).step_by(2);
     let lines: Vec<_> = quoted().filter(|line| line.starts_with("belay.dev/")).collect();
     let values = tempfile::NamedTempFile::new()?;
-    let (group, all) = (lines.first().context("no line of values")?, lines.join("\n  "));
+    let group = lines.first().context("no line of values")?;
+    let all = lines.join("\n  ");
     std::fs::write(&values, format!("podAnnotations:\n  {group}\nworkerAnnotations:\n  {all}\n"))?;
     story.upgrade(&format!("--values={}", values.path().display())).await?;
     story.has("deploy/worker", "1.0.1").await?;

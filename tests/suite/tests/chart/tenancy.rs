@@ -18,7 +18,8 @@ const PUBLIC: &str = "acme/public";
 #[tokio::test]
 async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
     let company = Company::start().await?;
-    let (shop, tenant) = (&company.shop, &Bed::in_world(company.shop.world, "tenant").await?);
+    let shop = &company.shop;
+    let tenant = &Bed::in_world(company.shop.world, "tenant").await?;
     let trap = TcpListener::bind("127.0.0.1:0")?;
     trap.set_nonblocking(true)?;
     let port = trap.local_addr()?.port();

@@ -62,7 +62,8 @@ async fn a_recipe_keeps_the_operators_image_and_shows_a_warning(
     #[case] deploy: &str,
 ) -> Result<()> {
     let cluster = Cluster::shared().await?;
-    let (namespace, folder) = (cluster.namespace("shop").await?, tempfile::tempdir()?);
+    let namespace = cluster.namespace("shop").await?;
+    let folder = tempfile::tempdir()?;
     let work = folder.path();
     let guide = fs::read_to_string(top("docs/guide/helm.md"))?.replace("shop", &namespace);
     fs::create_dir(work.join("kustomized"))?;

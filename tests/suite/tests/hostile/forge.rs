@@ -83,7 +83,8 @@ fn cases(trap: &Trap) -> Vec<Case> {
 async fn a_list_without_an_end_is_read_to_a_bound() -> Result<()> {
     panics::watch();
     let bed = Bed::new("pages").await?;
-    let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
+    let trap = Trap::new()?;
+    let targets = Targets::watch(&bed);
     let mut neighbours = Neighbours::new(&bed, 1).await?;
     bed.release("v1.0.0").await?;
     let workload = bed.web("1.0.0").annotation("belay.dev/tag-pattern", "v?{version}");
@@ -184,7 +185,8 @@ mod exhaustive {
     async fn answers_of_github_that_make_no_sense_are_said_so_and_hurt_nobody_else() -> Result<()> {
         panics::watch();
         let bed = Bed::new("forge").await?;
-        let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
+        let trap = Trap::new()?;
+        let targets = Targets::watch(&bed);
         let mut neighbours = Neighbours::new(&bed, 1).await?;
         let cases = cases(&trap);
         bed.push("1.0.0").await?;

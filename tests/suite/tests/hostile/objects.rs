@@ -331,7 +331,8 @@ async fn rollbacks_with_odd_content_end_and_say_why() -> Result<()> {
         let open = left
             .iter()
             .filter(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
-        let (open, left) = (open.count(), left.len());
+        let open = open.count();
+        let left = left.len();
         ensure!(open == 0 && left <= 10, "{left}, {open} of them have not ended");
         Ok(())
     })

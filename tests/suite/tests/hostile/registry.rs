@@ -188,7 +188,8 @@ async fn pull_secret(bed: &Bed, name: &str, host: &str) -> Result<()> {
 async fn images_on_hosts_of_the_operators_own_network_are_not_asked_for() -> Result<()> {
     panics::watch();
     let bed = Bed::new("hosts").await?;
-    let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
+    let trap = Trap::new()?;
+    let targets = Targets::watch(&bed);
     let mut neighbours = Neighbours::new(&bed, 1).await?;
     bed.github.publish("acme/web", NewRelease::new("v1.0.0"))?;
     let hosts = [
@@ -242,7 +243,8 @@ async fn a_registrys_wait_without_an_end_is_a_day_at_most() -> Result<()> {
         std::future::ready(until.ok_or(format!("{status:?}")))
     })
     .await?;
-    let (wait, day) = (until.0.duration_since(Timestamp::now()), SignedDuration::from_hours(24));
+    let wait = until.0.duration_since(Timestamp::now());
+    let day = SignedDuration::from_hours(24);
     ensure!(wait > day / 2 && wait <= day, "{wait}");
     let asked = server.heads().len();
     neighbours.roll(&bed, &targets).await?;
@@ -260,7 +262,8 @@ mod exhaustive {
     -> Result<()> {
         panics::watch();
         let bed = Bed::new("registry").await?;
-        let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
+        let trap = Trap::new()?;
+        let targets = Targets::watch(&bed);
         let mut neighbours = Neighbours::new(&bed, 1).await?;
         let cases = cases(&trap);
         let mut servers = Vec::new();

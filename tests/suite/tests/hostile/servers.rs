@@ -39,7 +39,8 @@ impl Trap {
         let second = StdListener::bind((Ipv6Addr::LOCALHOST, port)).ok();
         for listener in [Some(first), second].into_iter().flatten() {
             listener.set_nonblocking(true)?;
-            let (listener, came) = (TcpListener::from_std(listener)?, came.clone());
+            let listener = TcpListener::from_std(listener)?;
+            let came = came.clone();
             accepting.spawn(async move {
                 while listener.accept().await.is_ok() {
                     came.fetch_add(1, Ordering::Relaxed);

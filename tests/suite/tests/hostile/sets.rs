@@ -43,7 +43,8 @@ fn sets(bed: &Bed) -> Vec<(String, Workload, Vec<&'static str>)> {
     let set = |name: &str, annotations: &[(&str, &str)], bad: &[&'static str]| {
         (name.to_owned(), set_with(&own, name, annotations), bad.to_vec())
     };
-    let (junk, long) = ("\u{0}\u{1b}[31m\u{202e}💥\r\n{{ x }}", "9".repeat(200_000));
+    let junk = "\u{0}\u{1b}[31m\u{202e}💥\r\n{{ x }}";
+    let long = "9".repeat(200_000);
     let many = ["repo", "image", "container", "range", "bake", "mode", "hold", "group", "before"];
     let mut sets = vec![
         set("misspelt", &[("tag-patern", junk), ("Repo", junk), ("blocked", junk)], &[]),
@@ -77,7 +78,8 @@ async fn exhaustive_every_bad_set_of_annotations_is_named_and_no_good_one() -> R
     // A shared controller manager would work on these huge Deployments while other tests wait.
     let bed = Bed::apart("sets").await?;
     bed.release("v1.0.0").await?;
-    let (targets, sets) = (Targets::watch(&bed), sets(&bed));
+    let targets = Targets::watch(&bed);
+    let sets = sets(&bed);
     let mut neighbours = Neighbours::new(&bed, 1).await?;
     let wiring = Wiring::default();
     let metrics = wiring.metrics.clone();

@@ -33,7 +33,8 @@ pub(crate) struct Targets {
 impl Targets {
     pub(crate) fn watch(bed: &Bed) -> Self {
         let all = All::default();
-        let (seen, api) = (all.clone(), bed.targets());
+        let seen = all.clone();
+        let api = bed.targets();
         let watch = tokio::spawn(async move {
             let events = watcher(api, watcher::Config::default()).default_backoff();
             let mut events = std::pin::pin!(events);

@@ -106,7 +106,8 @@ async fn i_force_on_a_container_leaves_the_init_containers_with_their_owner() ->
 async fn a_star_names_the_owner_of_each_container() -> Result<()> {
     let web = Scene::created_by("helm", chart_with("a:1")).await?;
     assert_eq!(web.apply("release", only(json!([side()]))).await?, Applied);
-    let (ownership, live) = (web.ownership().await?, web.live().await?);
+    let ownership = web.ownership().await?;
+    let live = web.live().await?;
     let query = "spec.template.spec.containers[*].image".parse()?;
     let lookup = ownership.lookup(&query, Some(&live));
     let found: Vec<_> = lookup

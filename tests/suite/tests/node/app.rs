@@ -239,7 +239,8 @@ impl<'n> App<'n> {
         self.log.without_gap()?;
         let mut all = self.log.seen();
         all.sort_by_key(|observation| observation.version);
-        let (mut seen, mut images) = (Vec::new(), Vec::new());
+        let mut seen = Vec::new();
+        let mut images = Vec::new();
         for observation in all {
             if let Raw::Object { kind: Kind::Deployment, object, .. } = &observation.what {
                 let applied =

@@ -17,7 +17,8 @@ pub(crate) const WEBHOOK_SECRET: &str = "a-secret-of-the-webhook";
 const REPOSITORY: &str = "acme/web";
 
 pub(crate) async fn play(node: &RealNode, operator: &str) -> Result<()> {
-    let (run, shop) = (node.cluster.run(), node.cluster.namespace("cleanup").await?);
+    let run = node.cluster.run();
+    let shop = node.cluster.namespace("cleanup").await?;
     let kubectl = async |namespace: &str, words: &str, input: String| {
         let tool = node.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
         anyhow::Ok(tool.args(["--namespace", namespace]).input(input).ok().await?)
@@ -47,7 +48,8 @@ pub(crate) async fn play(node: &RealNode, operator: &str) -> Result<()> {
     let registry = node.distribution.start(run, OTHER_REGISTRY, &webhook).await?;
     let images = Images::in_registry(node, &registry).await?;
     let first = images.with_roles(REPOSITORY, "main", "first").await?;
-    let (image, labels) = (format!("{OTHER_REGISTRY}/{REPOSITORY}:main"), json!({ "app": "web" }));
+    let image = format!("{OTHER_REGISTRY}/{REPOSITORY}:main");
+    let labels = json!({ "app": "web" });
     let annotations = json!({
         "belay.dev/repo": format!("oci://{image}"), "belay.dev/bake": "1s", "belay.dev/fail-fast": "true",
     });

@@ -34,7 +34,8 @@ pub(crate) fn analysing() -> Wiring {
 }
 
 pub(crate) async fn policy(bed: &Bed, mut spec: Value) -> Result<()> {
-    (spec["targetName"], spec["enabled"]) = ("web".into(), true.into());
+    spec["targetName"] = "web".into();
+    spec["enabled"] = true.into();
     let policy = AutomatedRollbackPolicy::new("guard", serde_json::from_value(spec)?);
     Api::namespaced(bed.client.clone(), &bed.namespace)
         .create(&PostParams::default(), &policy)
@@ -56,7 +57,8 @@ pub(crate) async fn runs(bed: &Bed, count: usize) -> Result<Vec<String>> {
 
 #[tokio::test]
 async fn a_policy_fires_once_although_the_operator_dies_before_it_latches() -> Result<()> {
-    let (bed, plan) = (Bed::new("policy").await?, FaultPlan::new());
+    let bed = Bed::new("policy").await?;
+    let plan = FaultPlan::new();
     let wiring = Wiring { client: Some(traced(&bed, &plan)?), ..Wiring::default() };
     let first = following_to(&bed, wiring, &["v1.1.0"]).await?;
     let mut tested = release(&bed, "web", "v1.1.0").await?.status.unwrap_or_default().conditions;
@@ -88,7 +90,8 @@ async fn a_policy_fires_once_although_the_operator_dies_before_it_latches() -> R
 
 #[tokio::test]
 async fn of_all_recorded_results_only_a_failure_rolls_back() -> Result<()> {
-    let (bed, plan) = (Bed::new("analysis").await?, FaultPlan::new());
+    let bed = Bed::new("analysis").await?;
+    let plan = FaultPlan::new();
     let first = following_to(&bed, analysing(), &["v1.1.0"]).await?;
     shows(&bed, "why web", "the cluster has no AnalysisTemplates: install Argo Rollouts").await?;
     first.stop().await?;
@@ -110,7 +113,8 @@ async fn of_all_recorded_results_only_a_failure_rolls_back() -> Result<()> {
         Running::start(&bed, Wiring { client: Some(traced(&bed, &plan)?), ..analysing() })?;
     wait_for_release(&bed, "web", "v1.1.0", ("AnalysisStarted", "True", "TemplatesSkipped"))
         .await?;
-    let (names, recorded) = (runs(&bed, 2).await?, recorded()?);
+    let names = runs(&bed, 2).await?;
+    let recorded = recorded()?;
     let api = Api::<AnalysisRun>::namespaced(bed.client.clone(), &bed.namespace);
     let replay = async |run: usize, result: &str| {
         api.patch(&names[run], &PatchParams::default(), &Patch::Merge(&recorded[result])).await

@@ -29,7 +29,8 @@ async fn no_verdict_comes_early_or_stays_away(
     #[case] before: i64,
     #[case] after: i64,
 ) -> Result<()> {
-    let (bed, clock) = (Bed::new("clock").await?, ServerClock::new());
+    let bed = Bed::new("clock").await?;
+    let clock = ServerClock::new();
     let config = belay_testkit::cluster::config(&bed.world.operator)?;
     let minutes = Arc::new(AtomicI64::new(before));
     let shift = minutes.clone();

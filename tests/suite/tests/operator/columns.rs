@@ -58,8 +58,8 @@ async fn kubectl_shows_at_a_glance_what_runs_and_why_nothing_moves() -> Result<(
     let header = ["NAME", "STATUS", "CURRENT", "WANTED", "REASON", "DOING", "HOLD"];
     assert_eq!(row(&targets, "NAME")?, header);
     assert_eq!(row(&targets, "web")?, ["web", "Ready", "1.1.0", "1.1.0", "", "Idle", ""]);
-    let (old, new) =
-        (release_name(&bed, "web", "v1.0.0").await?, release_name(&bed, "web", "v1.1.0").await?);
+    let old = release_name(&bed, "web", "v1.0.0").await?;
+    let new = release_name(&bed, "web", "v1.1.0").await?;
     let releases = table(&bed, "rel", false).await?;
     assert_eq!(
         row(&releases, "NAME")?,

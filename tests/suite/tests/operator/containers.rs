@@ -78,7 +78,8 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
     bed.wait_for_healthy("web", "v1.0.0").await?;
     bed.release("v1.1.0").await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
-    let (old, new) = (bed.image("1.0.0"), bed.image("1.1.0"));
+    let old = bed.image("1.0.0");
+    let new = bed.image("1.1.0");
     let expected = ["sidecar.example/wait:3", &old, &new, "sidecar.example/proxy:7", &old];
     assert_eq!(images(&bed).await?, expected);
     let name = belay_api::NamedValue::as_str(Note::ContainerLeftOut);

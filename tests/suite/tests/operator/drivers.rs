@@ -82,13 +82,13 @@ struct Scripted {
 impl Scripted {
     fn start(bed: &Bed) -> Result<Self> {
         let applications = Arc::<Mutex<HashMap<String, Application>>>::default();
-        let (all, recorded, namespace) = (applications.clone(), recorded()?, bed.namespace.clone());
+        let all = applications.clone();
+        let recorded = recorded()?;
+        let namespace = bed.namespace.clone();
         let server = JsonServer::answering(None, "argocd", move |head, body| {
             let mut path = head.uri.path().split('/').skip(4);
-            let (name, mut all) = (
-                path.next().unwrap_or_default(),
-                all.lock().unwrap_or_else(PoisonError::into_inner),
-            );
+            let name = path.next().unwrap_or_default();
+            let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
             let application = all.entry(name.to_owned()).or_default();
             let body: Value = serde_json::from_slice(body).unwrap_or_default();
             let answer = match (&head.method, path.next()) {
@@ -146,7 +146,8 @@ pub(crate) async fn roll_back(
     is_active(bed, target, "v2").await?;
     ask_for(bed, rollback(target, ""), |spec| {
         target.clone_into(&mut spec.to_release_ref.target);
-        (spec.driver, spec.timeout) = (driver, Duration::from_secs(seconds));
+        spec.driver = driver;
+        spec.timeout = Duration::from_secs(seconds);
     })
     .await
     .map(drop)
@@ -230,7 +231,8 @@ pub(crate) async fn under_every_fault(
     let faults: Vec<_> = faults.into_iter().enumerate().collect();
     for some in faults.chunks(18) {
         try_join_all(some.iter().map(async |(number, (nth, fault))| {
-            let (target, what) = (format!("t{number}"), format!("{fault:?} at call {nth}"));
+            let target = format!("t{number}");
+            let what = format!("{fault:?} at call {nth}");
             relay.plan.inject(Calls::any().segment(&target), Nth::Only(*nth), fault.clone());
             play(&target).await.with_context(|| what.clone())?;
             let calls = relay.calls(&target);
@@ -424,8 +426,9 @@ async fn a_limit_that_was_just_raised_deletes_nothing() -> Result<()> {
 /// When the response is lost, the operator learns of its own write only from the watch.
 #[tokio::test]
 async fn each_rollback_and_release_counts_once_although_answers_are_lost() -> Result<()> {
-    let (bed, plan, metrics) =
-        (Bed::new("counts").await?, FaultPlan::new(), Arc::new(Metrics::new()));
+    let bed = Bed::new("counts").await?;
+    let plan = FaultPlan::new();
+    let metrics = Arc::new(Metrics::new());
     for resource in ["rollbacks/status", "releases/status"] {
         for nth in 1..=4 {
             plan.inject(

@@ -48,7 +48,8 @@ async fn concurrent_rollouts_stay_within_the_limit() -> Result<()> {
         bed.wait_for_healthy(name, "v1.0.0").await?;
     }
     bed.release("v1.1.0").await?;
-    let (most, has_waited) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let most = AtomicUsize::new(0);
+    let has_waited = AtomicBool::new(false);
     bed.wait("all three to run v1.1.0", || async {
         let releases = bed.releases().list(&ListParams::default()).await?.items;
         let rolling = releases.iter().filter(|release| is_rolling(release)).count();

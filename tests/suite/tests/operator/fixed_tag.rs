@@ -59,7 +59,8 @@ async fn a_pipeline_learns_what_became_of_its_push_and_a_person_goes_back_by_lab
 #[tokio::test]
 async fn an_image_is_the_manifests_that_a_node_can_pull() -> Result<()> {
     let bed = Bed::new("indexes").await?;
-    let (registry, path) = (&bed.world.registry, format!("{}/web", bed.namespace));
+    let registry = &bed.world.registry;
+    let path = format!("{}/web", bed.namespace);
     let index = async |image: &str, build: &str| {
         registry.push_index(&path, "main", (image, "amd64"), build).await
     };
@@ -110,7 +111,8 @@ mod exhaustive {
 
     #[tokio::test]
     async fn targets_share_one_head_for_each_tag_and_a_flood_of_hints_is_one_poll() -> Result<()> {
-        let (bed, plan) = (Bed::new("fixedcost").await?, FaultPlan::new());
+        let bed = Bed::new("fixedcost").await?;
+        let plan = FaultPlan::new();
         let registry = &bed.world.registry;
         let relay = Relay::start(&plan, registry.host()).await?;
         let path = format!("{}/web", bed.namespace);
@@ -120,7 +122,8 @@ mod exhaustive {
         for (target, tag) in [("a", "main"), ("b", "main"), ("c", "main"), ("slim", "main-slim")] {
             bed.create(&following(target, &image(tag)), "helm").await?;
         }
-        let (registries, interval) = (vec![relay.url()], Duration::from_hours(1));
+        let registries = vec![relay.url()];
+        let interval = Duration::from_hours(1);
         let operator = Running::start(&bed, Wiring { registries, interval, ..Wiring::default() })?;
         for target in ["a", "b", "c"] {
             bed.wait_for_healthy(target, &name).await?;
@@ -128,7 +131,8 @@ mod exhaustive {
         bed.wait_for_healthy("slim", &format!("main-slim@{}", &slim[..19])).await?;
         assert_eq!(bed.live("slim").await?, image(&format!("main-slim@{slim}")));
 
-        let (before, begun) = (plan.look(<[_]>::len), Instant::now());
+        let before = plan.look(<[_]>::len);
+        let begun = Instant::now();
         let calls = || {
             plan.look(|all| {
                 all[before..].iter().map(|call| call.id.to_string()).collect::<Vec<_>>()
@@ -185,7 +189,8 @@ mod exhaustive {
         bed.annotate("web", "min-age", json!("1s")).await?;
         bed.wait_for_healthy("web", &second).await?;
 
-        let (host, namespace) = (bed.world.registry.host(), &bed.namespace);
+        let host = bed.world.registry.host();
+        let namespace = &bed.namespace;
         let url = format!("http://{host}/v2/{namespace}/web/manifests/main");
         let http = belay_adapters::egress::builder(&[], None)?.build()?;
         http.delete(url).send().await?.error_for_status()?;

@@ -113,7 +113,8 @@ async fn a_refused_credential_is_named_by_its_secret() -> Result<()> {
 /// Flux once used another namespace's pull secret for the same registry.
 #[tokio::test]
 async fn a_pull_secret_of_another_namespace_is_never_used() -> Result<()> {
-    let (bed, other) = (Bed::new("tenant").await?, Bed::new("neighbour").await?);
+    let bed = Bed::new("tenant").await?;
+    let other = Bed::new("neighbour").await?;
     let registry = ScriptedRegistry::start(private).await?;
     pull_secret(&bed.client, &other.namespace, "pull-bob", &registry).await?;
     let with_secret = web(&registry).pod_spec("imagePullSecrets", json!([{ "name": "pull-bob" }]));

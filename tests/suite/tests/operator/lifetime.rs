@@ -190,7 +190,8 @@ async fn records_that_a_person_deletes_are_made_anew_and_nothing_moves() -> Resu
     let operator = following_to(&bed, Wiring::default(), &["v1.1.0"]).await?;
     let generation = bed.deployments().get("web").await?.metadata.generation;
     bed.targets().delete("web", &DeleteParams::default()).await?;
-    let (all, now) = (ListParams::default(), DeleteParams::default());
+    let all = ListParams::default();
+    let now = DeleteParams::default();
     for release in bed.releases().list(&all).await?.items {
         bed.releases().delete(&release.name_any(), &now).await?;
     }
@@ -209,7 +210,8 @@ async fn records_that_a_person_deletes_are_made_anew_and_nothing_moves() -> Resu
 async fn no_release_is_deleted_while_the_namespaces_limit_is_unknown() -> Result<()> {
     use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth};
 
-    let (bed, plan) = (Bed::new("limit").await?, FaultPlan::new());
+    let bed = Bed::new("limit").await?;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any().resource("namespaces"), Nth::Every, Fault::Reset);
     for number in 0..31 {
         let revisions =

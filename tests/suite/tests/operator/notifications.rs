@@ -22,7 +22,8 @@ pub(crate) struct Webhook {
 
 impl Webhook {
     pub(crate) fn start() -> Result<Self> {
-        let (receiver, secret) = (Receiver::start(None, &[])?, TempDir::new()?);
+        let receiver = Receiver::start(None, &[])?;
+        let secret = TempDir::new()?;
         write_secret(secret.path(), &receiver.origin())?;
         Ok(Self { receiver, secret })
     }
@@ -70,7 +71,8 @@ mod exhaustive {
 
     #[tokio::test]
     async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
-        let (bed, webhook) = (Bed::new("notify").await?, Webhook::start()?);
+        let bed = Bed::new("notify").await?;
+        let webhook = Webhook::start()?;
         let operator = bed.following(webhook.wiring()?).await?;
         bed.release("v1.1.0+no-pull").await?;
         webhook.heard(&bed, "release.failed").await?;
@@ -110,7 +112,8 @@ mod exhaustive {
 
     #[tokio::test]
     async fn an_outage_and_a_request_for_approval_are_announced() -> Result<()> {
-        let (bed, webhook) = (Bed::new("notifyoutage").await?, Webhook::start()?);
+        let bed = Bed::new("notifyoutage").await?;
+        let webhook = Webhook::start()?;
         let node = format!("kubelet-{}", bed.namespace);
         let kubelet = Kubelet::start(bed.world.cluster, &node, Pace::AtOnce)?;
         bed.release("v1.0.0").await?;
@@ -135,7 +138,8 @@ mod exhaustive {
 
     #[tokio::test]
     async fn a_pipelines_deployments_and_its_stuck_policy_are_announced() -> Result<()> {
-        let (bed, webhook) = (Bed::new("notifypipeline").await?, Webhook::start()?);
+        let bed = Bed::new("notifypipeline").await?;
+        let webhook = Webhook::start()?;
         let operator = Running::start(&bed, webhook.wiring()?)?;
         deploy(&bed).await?;
         let trigger = json!({ "conditionType": "Active", "conditionStatus": "True" });

@@ -51,7 +51,8 @@ mod exhaustive {
     async fn a_github_outage_stalls_the_target_and_is_announced(
         #[values(Fault::Revoked, Fault::Throttled, Fault::Deleted)] fault: Fault,
     ) -> Result<()> {
-        let (bed, webhook) = (Bed::new("outagegithub").await?, Webhook::start()?);
+        let bed = Bed::new("outagegithub").await?;
+        let webhook = Webhook::start()?;
         let operator = bed.following(wiring(&webhook)?).await?;
         let reply = match fault {
             Fault::Revoked => None,
@@ -80,7 +81,8 @@ mod exhaustive {
     async fn a_registry_outage_stalls_the_target_and_is_announced(
         #[values(Fault::Revoked, Fault::Throttled, Fault::Deleted)] fault: Fault,
     ) -> Result<()> {
-        let (bed, webhook) = (Bed::new("outagetags").await?, Webhook::start()?);
+        let bed = Bed::new("outagetags").await?;
+        let webhook = Webhook::start()?;
         let list = Arc::new(Mutex::new(Reply::Tag("1.0.0")));
         let served = list.clone();
         let registry = ScriptedRegistry::start(move |asked| {

@@ -267,7 +267,8 @@ mod exhaustive {
             use kube::runtime::{WatchStreamExt as _, watcher};
             let events = watcher(bed.deployments(), watcher::Config::default()).applied_objects();
             let mut events = std::pin::pin!(events);
-            let (old, new) = (bed.image("0.9.0"), bed.image("1.1.0"));
+            let old = bed.image("0.9.0");
+            let new = bed.image("1.1.0");
             bed.set_image("web", &old, "shipper").await?;
             while let Some(event) = events.next().await {
                 event?;

@@ -14,8 +14,8 @@ use crate::support::{
 async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()> {
     let bed = Bed::new("named").await?;
     let operator = following_to(&bed, wired(|_| {}), &["v1.1.0", "v1.3.0"]).await?;
-    let (to, from) =
-        (release_name(&bed, "web", "v1.0.0").await?, release_name(&bed, "web", "v1.3.0").await?);
+    let to = release_name(&bed, "web", "v1.0.0").await?;
+    let from = release_name(&bed, "web", "v1.3.0").await?;
     bed.release("v1.2.0").await?;
     ask_for(&bed, rollback("web-back", &to), |_| {}).await?;
     let end = ended(&bed, "web-back", "DeploymentSucceeded").await?;

@@ -58,7 +58,8 @@ mod exhaustive {
         #[case] outcome: &str,
     ) -> Result<()> {
         let bed = Bed::new("attempts").await?;
-        let (plan, webhook) = (FaultPlan::new(), Webhook::start()?);
+        let plan = FaultPlan::new();
+        let webhook = Webhook::start()?;
         let mut wiring = webhook.wiring()?;
         wiring.client = Some(traced(&bed, &plan)?);
         let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;

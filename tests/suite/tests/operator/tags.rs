@@ -62,7 +62,8 @@ mod exhaustive {
     #[tokio::test]
     async fn one_list_serves_all_who_have_the_password_and_nobody_else() -> Result<()> {
         let bed = Bed::new("tagsecret").await?;
-        let (registry, path) = (&bed.world.registry, format!("{}/web", bed.namespace));
+        let registry = &bed.world.registry;
+        let path = format!("{}/web", bed.namespace);
         let old = (0..19_998).map(|number| format!("0.{}.{}", number / 100, number % 100));
         registry.push_tags(&path, old.chain(["1.0.0", "1.1.0"].map(str::to_owned))).await?;
         let front = registry.front(&path, Some(("bob", "hunter2"))).await?;
@@ -99,8 +100,10 @@ mod exhaustive {
     #[tokio::test]
     async fn charts_and_old_images_are_named_and_hold_nothing_back() -> Result<()> {
         let bed = Bed::new("tagsold").await?;
-        let (registry, path) = (&bed.world.registry, format!("{}/web", bed.namespace));
-        let (now, old) = (jiff::Timestamp::now().to_string(), "2021-04-05T06:07:08Z");
+        let registry = &bed.world.registry;
+        let path = format!("{}/web", bed.namespace);
+        let now = jiff::Timestamp::now().to_string();
+        let old = "2021-04-05T06:07:08Z";
         for (tag, created) in
             [("1.2.0", &*now), ("1.2.1", &now), ("1.8.9", old), ("1.20210405.1", old)]
         {

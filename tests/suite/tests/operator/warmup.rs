@@ -31,10 +31,12 @@ async fn fill_first_page(bed: &Bed) -> Result<()> {
 
 /// An operator whose list of Releases ends only when the semaphore gets a permit.
 fn listing(bed: &Bed) -> Result<(Running, Arc<Semaphore>)> {
-    let (inner, gate) = (traced(bed, &FaultPlan::new())?, Arc::new(Semaphore::new(0)));
+    let inner = traced(bed, &FaultPlan::new())?;
+    let gate = Arc::new(Semaphore::new(0));
     let closed = gate.clone();
     let holds_later_pages = tower::service_fn(move |request: http::Request<Body>| {
-        let (inner, gate) = (inner.clone(), closed.clone());
+        let inner = inner.clone();
+        let gate = closed.clone();
         async move {
             if request.uri().query().is_some_and(|query| query.contains("continue=")) {
                 drop(gate.acquire().await);

@@ -71,7 +71,8 @@ impl Container {
 
     /// Replaces a file in one step, as a kubelet does.
     pub(crate) fn write(&self, path: &str, content: &str) -> Result<()> {
-        let (new, file) = (self.path("new"), self.path(path));
+        let new = self.path("new");
+        let file = self.path(path);
         fs::create_dir_all(file.parent().context("no folder")?)?;
         fs::write(&new, content)?;
         Ok(fs::rename(new, file)?)
@@ -103,7 +104,8 @@ impl Container {
         }
         let process = cluster.run().spawn("container", command)?;
         let path = text(&container["readinessProbe"]["httpGet"]["path"])?;
-        let (http, url) = (reqwest::Client::new(), format!("http://127.0.0.1:{health}{path}"));
+        let http = reqwest::Client::new();
+        let url = format!("http://127.0.0.1:{health}{path}");
         let probe = || async {
             let answer = http.get(&url).send().await.and_then(reqwest::Response::error_for_status);
             answer.map(drop).map_err(|error| error.to_string())

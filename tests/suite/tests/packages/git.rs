@@ -33,7 +33,8 @@ async fn publish(bare: &Path) -> Result<()> {
 async fn cargo_installs_both_programs_for_both_helms() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let cache = cluster.components().cache();
-    let (_lock, kept) = (cache.lock_of("git-install")?, cache.root().join("git-install"));
+    let _lock = cache.lock_of("git-install")?;
+    let kept = cache.root().join("git-install");
     publish(&kept.join("belay.git")).await?;
 
     let commands = documented("cargo install")?;

@@ -38,7 +38,8 @@ impl<'c> Home<'c> {
 
     /// Runs commands in a folder, up to the first that fails.
     pub(crate) async fn run(&self, folder: &Path, commands: &str) -> Result<String> {
-        let (home, tools) = (self.path().display(), self.tools.path().display());
+        let home = self.path().display();
+        let tools = self.tools.path().display();
         let mut shell = Command::new("/bin/sh");
         shell
             .env_clear()

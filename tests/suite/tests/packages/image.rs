@@ -54,7 +54,8 @@ async fn token(bed: &Bed, name: &str) -> Result<String> {
 
 async fn revoke(bed: &Bed, name: &str, token: String) -> Result<()> {
     kubectl(bed, &["delete", "secret", name]).await?;
-    let (cluster, credential) = (bed.world.cluster, Credential::Token(token));
+    let cluster = bed.world.cluster;
+    let credential = Credential::Token(token);
     let client = cluster.client(&Access { credential, ..cluster.admin_access().clone() })?;
     let refused = || async {
         match client.list_core_api_versions().await {
@@ -87,7 +88,8 @@ async fn the_packaged_operator_rolls_a_release_survives_a_token_rotation_and_end
     assert_eq!(roots.len(), webpki_root_certs::TLS_SERVER_ROOT_CERTS.len());
 
     let account = container.mount("kube-api-access")?;
-    let (token_file, first) = (format!("{account}/token"), token(&bed, "first").await?);
+    let token_file = format!("{account}/token");
+    let first = token(&bed, "first").await?;
     container.write(&token_file, &first)?;
     container.write(&format!("{account}/ca.crt"), &cluster.admin_access().authority)?;
     container.write(&format!("{account}/namespace"), &bed.namespace)?;

@@ -62,7 +62,8 @@ async fn a_chart_has_the_files_that_helm_packs(
 ) -> Result<()> {
     let home = Home::new(Cluster::shared().await?, Major::Four)?;
     home.run(&belay_dist::root(), &format!("helm package charts/{name} -d ~")).await?;
-    let (packages, chart) = (packages().await?, format!("{name}-{VERSION}.tgz"));
+    let packages = packages().await?;
+    let chart = format!("{name}-{VERSION}.tgz");
     let files = format!("tar -tvzf {chart} | awk '/^-/ && !/LICENSE/ {{print $NF}}' | sort");
     assert_eq!(home.run(packages, &files).await?, home.run(home.path(), &files).await?);
     let shown = home.run(packages, &format!("helm lint {chart}; helm show chart {chart}")).await?;

@@ -45,7 +45,8 @@ async fn a_failed_push_leaves_no_tag_and_no_file(
     #[case] fault: Fault,
     #[case] says: &str,
 ) -> Result<()> {
-    let (registry, plan) = (World::shared().await?.registry.host(), FaultPlan::new());
+    let registry = World::shared().await?.registry.host();
+    let plan = FaultPlan::new();
     let relay = Relay::start(&plan, registry).await?;
     let challenge = HeaderValue::try_from(format!(r#"Bearer realm="{}/token""#, relay.url()))?;
     let challenge = Answer::new(StatusCode::UNAUTHORIZED).header(WWW_AUTHENTICATE, challenge);
@@ -70,7 +71,8 @@ async fn a_failed_push_leaves_no_tag_and_no_file(
 
 #[tokio::test]
 async fn the_layout_is_the_pushed_image_and_both_have_the_other_architecture() -> Result<()> {
-    let (programs, out) = (programs()?, tempfile::tempdir()?);
+    let programs = programs()?;
+    let out = tempfile::tempdir()?;
     for platform in Platform::ALL.into_iter().filter(|platform| platform.os == "linux") {
         let layer = Archive::default().pack(Compression::none())?;
         fs::write(out.path().join(platform.archive("belay-operator")), layer)?;

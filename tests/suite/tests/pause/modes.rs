@@ -24,7 +24,8 @@ async fn a_full_pause_takes_the_hpa_away_before_the_rollout() -> Result<()> {
     )
     .await?;
     roll(&scene, "v1.1.0").await?;
-    let (log, new) = (&scene.scaling.log, scene.image("1.1.0"));
+    let log = &scene.scaling.log;
+    let new = scene.image("1.1.0");
     let claimed = log.first(0, SCALED, "claimed", |change| claim(change).is_some()).await?;
     assert_eq!(claimed.object["metadata"]["annotations"][FULL], "true");
     let gone = log.first(claimed.version, HPA, "gone", |change| change.gone).await?;

@@ -78,7 +78,8 @@ async fn exhaustive_a_new_digest_rolls_under_a_pause() -> Result<()> {
 
     let (digest, second) = scene.push_main("second").await?;
     scene.wait_for_healthy(WEB, &second).await?;
-    let (log, release) = (&scene.scaling.log, release_name(&scene, WEB, &second).await?);
+    let log = &scene.scaling.log;
+    let release = release_name(&scene, WEB, &second).await?;
     let is_for_it = |change: &_| claim(change).is_some_and(|claim| claim["release"] == release);
     let claimed = log.first(0, SCALED, "claimed", is_for_it).await?;
     let moved = log.first(0, WORKLOAD, "moved", |change| image(change).ends_with(&digest)).await?;

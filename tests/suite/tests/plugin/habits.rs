@@ -101,7 +101,8 @@ async fn workloads_their_labels_and_printed_names_stand_for_targets() -> Result<
     resting(&scene, "front", &[], json!({ "workload": workload })).await?;
     kubectl(&scene, "label deployment web team=shop").await?;
     let shell = scene.shell()?;
-    let (front, pay) = ("releasetarget.belay.dev/front\n", "releasetarget.belay.dev/pay\n");
+    let front = "releasetarget.belay.dev/front\n";
+    let pay = "releasetarget.belay.dev/pay\n";
     for (words, expected) in [
         ("status deployment/web", front.to_owned()),
         ("why deploy/web", front.to_owned()),
@@ -142,7 +143,8 @@ async fn a_freeze_is_one_annotation_and_its_end_leaves_single_holds() -> Result<
         scene.deployment(name, "1.9.2", 0).await?;
         resting(&scene, name, &[("v1.9.3", "Hold")], json!({ "conditions": held })).await?;
     }
-    let (shell, namespace) = (scene.shell()?, &scene.namespace);
+    let shell = scene.shell()?;
+    let namespace = &scene.namespace;
     let annotations = format!("get namespace {namespace} -o jsonpath={{.metadata.annotations}}");
     shell.run("hold pay").await?.ok()?;
     shell.run("hold --all --dry-run=server").await?.ok()?;

@@ -72,7 +72,8 @@ async fn story(scene: &Scene) -> Result<()> {
             }),
         )
         .await?;
-    let (from, to) = (release_name("web", "1.9.0"), release_name("web", "1.9.1"));
+    let from = release_name("web", "1.9.0");
+    let to = release_name("web", "1.9.1");
     scene
         .rollback(
             "web-back",

@@ -157,7 +157,8 @@ async fn a_list_is_narrowed_and_judged_on_demand() -> Result<()> {
     three(&scene).await?;
     let shell = scene.shell()?;
     let names = |words: &str| {
-        let (shell, words) = (shell.clone(), words.to_owned());
+        let shell = shell.clone();
+        let words = words.to_owned();
         async move { anyhow::Ok(shell.run(&words).await?.stdout) }
     };
     let stalled = "status --status-selector status=Stalled -o name";

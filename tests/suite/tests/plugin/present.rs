@@ -73,7 +73,8 @@ async fn an_annotated_workload_of_another_kind_is_said_not_to_be_followed() -> R
         kubectl.args(["-n", &scene.namespace]).input(workload.json().to_string()).ok().await?;
     }
     for (workload, why) in &workloads {
-        let (kind, name) = (workload.json()["kind"].as_str().unwrap_or_default(), workload.name());
+        let kind = workload.json()["kind"].as_str().unwrap_or_default();
+        let name = workload.name();
         let finding = format!("the {kind} {name} has belay.dev/repo, but is not followed");
         for (words, exit) in [
             (&["status"][..], Exit::Done),

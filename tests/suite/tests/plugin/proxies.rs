@@ -69,10 +69,13 @@ impl Proxy {
         let tls = authority.as_ref().map(acceptor).transpose()?;
         let is_socks = scheme == "socks5";
         let tunnels = Arc::new(AtomicUsize::new(0));
-        let (count, server) = (Arc::clone(&tunnels), server.to_owned());
+        let count = Arc::clone(&tunnels);
+        let server = server.to_owned();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (count, server, tls) = (Arc::clone(&count), server.clone(), tls.clone());
+                let count = Arc::clone(&count);
+                let server = server.clone();
+                let tls = tls.clone();
                 tokio::spawn(async move {
                     match tls {
                         Some(tls) => {

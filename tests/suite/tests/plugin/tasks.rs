@@ -48,7 +48,8 @@ async fn install(bed: &Bed, mut values: Value) -> Result<HostedOperator<'static>
 
 /// Somebody with the role `edit`, by a `rolebinding` or a `clusterrolebinding`.
 async fn editor(bed: &Bed, binding: &str) -> Result<Shell> {
-    let (cluster, name) = (bed.world.cluster, format!("editor-by-{binding}"));
+    let cluster = bed.world.cluster;
+    let name = format!("editor-by-{binding}");
     kubectl(bed, &["create", binding, &name, "--clusterrole=edit", "--user", &name]).await?;
     let access = Access { namespace: bed.namespace.clone(), ..cluster.user(&name, &[])? };
     let shell = Shell::of(cluster, &format!("{name}-{}", bed.namespace), &access)?;

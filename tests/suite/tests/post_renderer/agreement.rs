@@ -125,8 +125,9 @@ fn write(home: &Path, files: &[(&str, &str)]) -> Result<()> {
 }
 
 async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
-    let (authority, requests, home) =
-        (Authority::new()?, Requests::default(), tempfile::tempdir()?);
+    let authority = Authority::new()?;
+    let requests = Requests::default();
+    let home = tempfile::tempdir()?;
     let serve = |route: &'static str| {
         let requests = Arc::clone(&requests);
         JsonServer::start(&authority, route, move |head, _| answer(route, head, &requests))
@@ -134,7 +135,8 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
     let servers = [serve("direct")?, serve("proxy")?, serve("other proxy")?];
     let tunnel =
         |to: &JsonServer| FakeServer::answering(Answer::Tunnel(format!("127.0.0.1:{}", to.port)));
-    let (proxy, other_proxy) = (tunnel(&servers[1]).await?, tunnel(&servers[2]).await?);
+    let proxy = tunnel(&servers[1]).await?;
+    let other_proxy = tunnel(&servers[2]).await?;
     // Where Helm goes when nothing names a cluster.
     let nowhere = FakeServer::answering(Answer::whole("404 Not Found", &[], "")).await?;
     let port = servers[0].port.to_string();
@@ -143,7 +145,8 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
             text.replace("$SERVER", &format!("https://{HOST}:{port}")).replace("$PORT", &port);
         text.replace("$PROXY", &proxy.url()).replace("$OTHER_PROXY", &other_proxy.url())
     };
-    let (home, client) = (home.path(), authority.client("cy", &[])?);
+    let home = home.path();
+    let client = authority.client("cy", &[])?;
     write(
         home,
         &[
@@ -159,8 +162,9 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
     let helm = Components::from_env()?.binary(major.binary())?;
     let mut wrong = Vec::new();
     for &(kubeconfig, variables, flags) in cases {
-        let (kubeconfig, variables, flags) =
-            (KUBECONFIGS[kubeconfig], fill(VARIABLES[variables]), fill(FLAGS[flags]));
+        let kubeconfig = KUBECONFIGS[kubeconfig];
+        let variables = fill(VARIABLES[variables]);
+        let flags = fill(FLAGS[flags]);
         write(home, &[("files/first", kubeconfig)])?;
         let mut command = Command::new(if in_pod { Path::new("unshare") } else { &helm });
         command.env_clear().current_dir(home);

@@ -221,8 +221,8 @@ async fn exhaustive_the_chart_of_helm_create_is_followed_through_its_values(
     #[values(Mode::Helm3, Mode::ServerSide)] mode: Mode,
 ) -> Result<()> {
     let release = Release::new(mode).await?;
-    let (chart, values) =
-        (release.chart.path().join("scale"), release.chart.path().join("own.yaml"));
+    let chart = release.chart.path().join("scale");
+    let values = release.chart.path().join("own.yaml");
     release.helm.tool().await?.arg("create").arg(&chart).ok().await?;
     std::fs::write(
         &values,

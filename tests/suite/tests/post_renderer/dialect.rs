@@ -111,12 +111,14 @@ async fn helm_reads_the_same_but_for_the_image(
     #[case] major: Major,
     #[case] action: Action<&'static str>,
 ) -> Result<()> {
-    let (helm, inputs) = (Helm::new(major).await?, generated());
+    let helm = Helm::new(major).await?;
+    let inputs = generated();
     let edit = |input: &String| {
         edited(input.as_bytes(), action).unwrap_or_else(|error| format!("# {error:#}"))
     };
     let outputs: Vec<_> = inputs.iter().map(edit).collect();
-    let (before, after) = (read_by(&helm, &inputs).await?, read_by(&helm, &outputs).await?);
+    let before = read_by(&helm, &inputs).await?;
+    let after = read_by(&helm, &outputs).await?;
     let mut wrong = Vec::new();
     for (at, mut expected) in before.into_iter().enumerate() {
         let container =

@@ -138,7 +138,8 @@ impl FakeServer {
             let mut serving = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 counted.connections.fetch_add(1, Ordering::Relaxed);
-                let (script, seen) = (Arc::clone(&script), Arc::clone(&counted));
+                let script = Arc::clone(&script);
+                let seen = Arc::clone(&counted);
                 serving.spawn(async move {
                     // An error means that the client disconnected.
                     let _ = serve(stream, &*script, &seen).await;

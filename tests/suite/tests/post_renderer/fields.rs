@@ -67,7 +67,9 @@ async fn what_is_kept_depends_on_the_fields_and_on_what_can_be_read() -> Result<
         let access = cluster.account(&namespace, name, &rules).await?;
         kubeconfigs.push(cluster.write_kubeconfig(&format!("{name}-{namespace}"), &access)?);
     }
-    let (narrow, reader, admin) = (&kubeconfigs[0], &kubeconfigs[1], &cluster.admin_kubeconfig());
+    let narrow = &kubeconfigs[0];
+    let reader = &kubeconfigs[1];
+    let admin = &cluster.admin_kubeconfig();
     let saved = tempfile::NamedTempFile::new()?;
     fs::write(&saved, kubectl("get all,secrets -o yaml --show-managed-fields", "").await?)?;
     let belay = |kubeconfig| Belay::with_kubeconfig(kubeconfig, &namespace);

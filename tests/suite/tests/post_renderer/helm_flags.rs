@@ -219,7 +219,8 @@ fn command_lines_are_read_as_both_helms_read_them() -> Result<()> {
         let expected = format!("{} in {namespace}", release.unwrap_or("release-name"));
         for (major, binary) in HELMS {
             let output = helm(binary, home.path(), &args)?;
-            let (rendered, errors) = (text(&output.stdout), text(&output.stderr));
+            let rendered = text(&output.stdout);
+            let errors = text(&output.stderr);
             let seen = rendered.lines().find_map(|line| line.strip_prefix("seen: "));
             let seen = seen.map(|place| place.trim_matches('\''));
             assert_eq!(seen, Some(expected.as_str()), "helm {major} {line}: {errors}");

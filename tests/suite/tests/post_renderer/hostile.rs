@@ -156,8 +156,8 @@ async fn a_busy_server_is_asked_again_within_bounds(
     #[case] tries: usize,
 ) -> Result<()> {
     for failures in [tries - 1, tries] {
-        let (busy, asked) =
-            (Answer::whole(status, headers, "not now"), std::sync::atomic::AtomicUsize::new(0));
+        let busy = Answer::whole(status, headers, "not now");
+        let asked = std::sync::atomic::AtomicUsize::new(0);
         let server = FakeServer::start(move |_| {
             let is_busy = asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed) < failures;
             if is_busy { busy.clone() } else { Answer::not_found(WEB) }

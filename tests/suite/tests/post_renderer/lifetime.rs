@@ -183,7 +183,8 @@ impl Waiting {
         is_asked(server).await?;
         let ids = fs::read_to_string(&ids).context("read the process ids")?;
         let (helm, belay) = ids.trim().split_once(' ').context("no two process ids")?;
-        let (helm, belay) = (helm.parse()?, belay.parse()?);
+        let helm = helm.parse()?;
+        let belay = belay.parse()?;
         Ok(Self { namespace, cluster, upgrade, state, before, helm, belay })
     }
 

@@ -170,7 +170,8 @@ async fn helm_4_installs_the_folder_of_a_clone() -> Result<()> {
 #[tokio::test]
 async fn helm_4_installs_an_archive_that_it_packed_itself() -> Result<()> {
     let machine = Machine::with_belay().await?;
-    let (archive, data) = (machine.pack(&plugin()).await?, machine.shared_data());
+    let archive = machine.pack(&plugin()).await?;
+    let data = machine.shared_data();
     let refused = machine.helm(Major::Four, &data)?.args(["plugin", "install"]).arg(&archive);
     let refused = refused.run().await?;
     assert_eq!(refused.status.code(), Some(1));
@@ -190,7 +191,8 @@ async fn install_plugin_replaces_only_its_own_plugin_and_needs_no_belay_on_path(
     machine.add_helm("helm", Major::Four)?;
     // Helm splits commands at blanks.
     let data = machine.home.path().join("own data");
-    let (helm, folder) = (|| machine.helm(Major::Four, &data), data.join("plugins/belay"));
+    let helm = || machine.helm(Major::Four, &data);
+    let folder = data.join("plugins/belay");
     machine.install(&plugin(), &data).await?;
     let (code, said) = machine.install_plugin(&data, &[]).await?;
     ensure!(code == Some(1) && said.contains("run `helm plugin uninstall belay`"), "{said}");

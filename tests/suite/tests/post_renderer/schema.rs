@@ -22,7 +22,8 @@ impl Schema {
         let path = suite("../../docs/reference/belay-report.schema.json");
         let mut schema = serde_json::from_str(&fs::read_to_string(path)?)?;
         close(&mut schema);
-        let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
+        let mut schemas = Schemas::new();
+        let mut compiler = Compiler::new();
         let at = "https://belay.example/report";
         compiler.add_resource(at, schema).map_err(|error| anyhow!("{error}"))?;
         let index = compiler.compile(at, &mut schemas).map_err(|error| anyhow!("{error}"))?;

@@ -166,7 +166,8 @@ async fn the_terminal_shows_what_helm_would_hide(
     web["metadata"]["annotations"]["belay.dev/repo"] = "acme/web".into();
     web["metadata"]["annotations"]["belay.dev/release"] = "web-1".into();
     let server = FakeServer::answering(Answer::json("200 OK", &web)).await?;
-    let (folder, terminal) = (tempfile::tempdir()?, Pair::open(24, 200)?);
+    let folder = tempfile::tempdir()?;
+    let terminal = Pair::open(24, 200)?;
     fs::write(folder.path().join("in.yaml"), WEB_MANIFEST.replace("1.0.0", tag))?;
     Command::new("setsid")
         .args(["--ctty", "--wait", "sh", "-c", "\"$@\" < in.yaml; echo end > /dev/tty", "sh"])

@@ -59,7 +59,8 @@ impl Deadline {
     /// How long a cause must persist to end a rollout.
     pub(crate) fn window(self, failure: &RolloutFailure) -> SignedDuration {
         let (deadline, fast) = self.seconds();
-        let (deadline, fast) = (deadline.cast_signed(), fast.cast_signed());
+        let deadline = deadline.cast_signed();
+        let fast = fast.cast_signed();
         let seconds = match failure.reason {
             HealthyReason::BakeFailed => fast,
             // Ends three bakes and a deadline after the success, regardless of when it broke.
@@ -254,7 +255,8 @@ impl Looker {
         assert_eq!(again.progress, progress, "a second look at {at} has something to remember");
         assert!(wake.is_none_or(|wake| wake > at), "a wake-up in the past at {at}: {wake:?}");
         self.looks.push(Judged { at, sample: seen.sample, is_wake, state });
-        (self.progress, self.wake) = (progress, wake);
+        self.progress = progress;
+        self.wake = wake;
     }
 
     /// Runs the wake-ups before a time or, without one, all of them.

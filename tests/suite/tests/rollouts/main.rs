@@ -264,8 +264,10 @@ fn without_pods_the_deadline_decides() -> Result<()> {
     let mut failed = 0;
     for (name, rollout) in all()? {
         let end = |view| looks(rollout, Deadline::OfKubernetes, view).last().cloned();
-        let (blind, seeing) = (end(View::WithoutPods), end(View::Everything));
-        let (blind, seeing) = (blind.context("no look")?, seeing.context("no look")?);
+        let blind = end(View::WithoutPods);
+        let seeing = end(View::Everything);
+        let blind = blind.context("no look")?;
+        let seeing = seeing.context("no look")?;
         match (&blind.state, &seeing.state) {
             (RolloutState::Failed(failure), RolloutState::Failed(other)) => {
                 failed += 1;

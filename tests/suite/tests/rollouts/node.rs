@@ -50,7 +50,8 @@ fn shape(status: &Value) -> String {
     let (state, details) =
         status["state"].as_object().and_then(|states| states.iter().next()).unzip();
     let details = details.unwrap_or(&Value::Null);
-    let (reason, code) = (&details["reason"], &details["exitCode"]);
+    let reason = &details["reason"];
+    let code = &details["exitCode"];
     format!("{} {state:?} {reason} {code} ready={}", status["restartCount"], status["ready"])
 }
 

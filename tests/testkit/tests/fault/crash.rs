@@ -63,7 +63,8 @@ async fn a_process_is_dropped_and_started_again(
     #[case] arrived: usize,
     #[case] expected: &str,
 ) {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any().writes(), Nth::Only(1), fault);
     loop {
         let client = fault::client(server.config(), &plan, true).unwrap();
@@ -78,7 +79,8 @@ async fn a_process_is_dropped_and_started_again(
 
 #[tokio::test]
 async fn nothing_is_sent_by_any_client_of_a_crashed_process() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any().verb(Verb::Delete), Nth::Only(1), Fault::CrashAfter);
     let client = fault::client(server.config(), &plan, true).unwrap();
     let mut github = plan.http().layer(ReqwestService(reqwest::Client::new()));
@@ -120,7 +122,8 @@ async fn nothing_is_sent_by_any_client_of_a_crashed_process() {
 
 #[tokio::test]
 async fn a_call_in_flight_dies_with_its_process() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     let client = fault::client(server.config(), &plan, false).unwrap();
     let maps: Api<ConfigMap> = Api::namespaced(client, "shop");
     server.close();
@@ -146,7 +149,8 @@ async fn a_call_in_flight_dies_with_its_process() {
 
 #[test]
 fn a_call_that_was_made_but_not_begun_is_not_sent() {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     let mut service = fake.below(&plan);
     let begun_late = service.call(get("/version"));
     plan.crash();
@@ -231,7 +235,8 @@ async fn a_body_without_an_end_is_passed_on_frame_by_frame() {
 
 #[test]
 fn a_crash_hits_once_though_the_call_comes_again() {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     plan.inject(applies(), Nth::Only(2), Fault::CrashBefore);
     let mut first = fake.below(&plan);
     assert!(try_call(&mut first, apply()).is_some());
@@ -247,7 +252,8 @@ fn a_crash_hits_once_though_the_call_comes_again() {
 
 #[test]
 fn a_restart_ends_a_process_that_has_not_crashed() {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     let mut old = fake.below(&plan);
     let crashed = plan.crashed();
     plan.restart();

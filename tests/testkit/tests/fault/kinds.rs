@@ -112,7 +112,8 @@ async fn each_fault_reaches_a_kube_client(
     #[case] arrived: usize,
     #[case] expected: Seen,
 ) {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any(), Nth::Only(1), fault);
     let client = fault::client(server.config(), &plan, false).unwrap();
     let maps: Api<ConfigMap> = Api::namespaced(client, "shop");
@@ -156,7 +157,8 @@ async fn each_fault_reaches_an_http_client(
     #[case] arrived: usize,
     #[case] expected: Seen,
 ) {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any(), Nth::Only(1), fault);
     let service = plan.http().layer(ReqwestService(reqwest::Client::new()));
     let request =
@@ -228,7 +230,8 @@ const EVENT: u64 = OBJECT.len() as u64 + r#"{"type":"ADDED","object":}"#.len() a
 #[case(EVENT / 2, End::Stall, 0)]
 #[tokio::test]
 async fn a_watch_breaks_off(#[case] after_bytes: u64, #[case] end: End, #[case] events: usize) {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any(), Nth::Only(1), cut(after_bytes, end));
     let client = fault::client(server.config(), &plan, false).unwrap();
     let maps: Api<ConfigMap> = Api::namespaced(client, "shop");
@@ -332,7 +335,8 @@ async fn a_url_that_reqwest_does_not_take_is_an_error() {
 
 #[tokio::test]
 async fn a_base_url_with_a_path_is_understood() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     let mut config = server.config();
     config.cluster_url = format!("{}/k8s/clusters/c-1", server.url).parse().unwrap();
     let client = fault::client(config, &plan, false).unwrap();
@@ -343,7 +347,8 @@ async fn a_base_url_with_a_path_is_understood() {
 
 #[tokio::test]
 async fn requests_are_authenticated_above_the_layer() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     let mut config = server.config();
     config.auth_info.token = Some("hunter2".to_owned().into());
     let client = fault::client(config, &plan, true).unwrap();
@@ -355,7 +360,8 @@ async fn requests_are_authenticated_above_the_layer() {
 
 #[tokio::test]
 async fn a_server_that_is_silent_for_too_long_is_a_timeout() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     let mut config = server.config();
     config.read_timeout = Some(Duration::from_millis(50));
     let client = fault::client(config, &plan, true).unwrap();

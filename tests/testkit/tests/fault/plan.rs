@@ -21,7 +21,8 @@ fn refusal() -> Fault {
 #[case(Nth::First(2), [503, 503, 200, 200])]
 #[case(Nth::Every, [503, 503, 503, 503])]
 fn the_count_chooses_among_the_calls_that_match(#[case] nth: Nth, #[case] statuses: [u16; 4]) {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     plan.inject(applies(), nth, refusal());
     let mut service = fake.below(&plan);
     let seen = statuses.map(|_| {
@@ -36,7 +37,8 @@ fn the_count_chooses_among_the_calls_that_match(#[case] nth: Nth, #[case] status
 
 #[test]
 fn the_first_rule_whose_turn_it_is_decides_and_all_count() {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     plan.inject(applies(), Nth::Only(1), Fault::Pass);
     plan.inject(Calls::any(), Nth::First(2), refusal());
     plan.inject(Calls::any(), Nth::Only(3), Fault::Reset);
@@ -55,7 +57,8 @@ fn the_first_rule_whose_turn_it_is_decides_and_all_count() {
 
 #[test]
 fn rules_come_and_go_during_a_run() {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     let mut service = fake.below(&plan);
     assert_eq!(try_call(&mut service, apply()), Some(Ok(StatusCode::OK)));
     plan.inject(Calls::any(), Nth::Every, refusal());
@@ -114,7 +117,8 @@ fn calls_to_other_servers_are_told_by_host_and_path(#[case] calls: Calls, #[case
 
 #[test]
 fn a_reference_run_gives_one_plan_for_each_call_and_fault() {
-    let (reference, fake) = (FaultPlan::new(), Fake::default());
+    let reference = FaultPlan::new();
+    let fake = Fake::default();
     let run = |plan: &FaultPlan| {
         let mut service = fake.below(plan);
         let calls = [get("/api/v1/pods?watch=true"), apply(), apply(), get("/version")];

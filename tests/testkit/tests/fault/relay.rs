@@ -8,7 +8,8 @@ use crate::support::{OBJECT, Server, in_time};
 
 /// A server, a plan, and a relay between its clients and the server.
 async fn behind_a_relay() -> (Server, FaultPlan, Relay) {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     let host = server.url.trim_start_matches("http://");
     let relay = Relay::start(&plan, host).await.unwrap();
     plan.alias(host, "github");

@@ -19,7 +19,8 @@ fn unavailable() -> Answer {
 
 #[tokio::test]
 async fn each_retry_is_a_call_of_its_own() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any(), Nth::Only(1), Fault::Answer(unavailable()));
     plan.inject(Calls::any(), Nth::Only(2), Fault::AnswerAfter(unavailable()));
     let client = fault::client(server.config(), &plan, true).unwrap();
@@ -38,7 +39,8 @@ GET v1 configmaps shop/web #3 → 200
 
 #[tokio::test]
 async fn without_retries_the_first_answer_is_the_last() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any(), Nth::Only(1), Fault::Answer(unavailable()));
     let client = fault::client(server.config(), &plan, false).unwrap();
     let reply = Api::<ConfigMap>::default_namespaced(client).get("web").await;
@@ -49,9 +51,11 @@ async fn without_retries_the_first_answer_is_the_last() {
 
 #[tokio::test]
 async fn the_number_of_retries_is_the_tests_choice() {
-    let (server, plan) = (Server::start().await, FaultPlan::new());
+    let server = Server::start().await;
+    let plan = FaultPlan::new();
     plan.inject(Calls::any(), Nth::Every, Fault::Answer(unavailable()));
-    let (least, most) = (Duration::from_millis(1), Duration::from_millis(2));
+    let least = Duration::from_millis(1);
+    let most = Duration::from_millis(2);
     let policy = RetryPolicy::new(least, most, 4, true).unwrap();
     let client = fault::client_with(server.config(), &plan, Some(policy)).unwrap();
     let reply = Api::<ConfigMap>::default_namespaced(client).get("web").await;
@@ -61,7 +65,8 @@ async fn the_number_of_retries_is_the_tests_choice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_waits_for_as_long_as_the_answer_says() {
-    let (plan, fake) = (FaultPlan::new(), Fake::default());
+    let plan = FaultPlan::new();
+    let fake = Fake::default();
     let answer = unavailable().header(RETRY_AFTER, HeaderValue::from_static("30"));
     plan.inject(Calls::any(), Nth::First(2), Fault::Answer(answer));
     let service = ServiceBuilder::new()

@@ -34,9 +34,11 @@ impl Server {
     pub(crate) async fn start() -> Self {
         let arrived = Arc::new(Mutex::new(Vec::new()));
         let gate = watch::Sender::new(true);
-        let (seen, open) = (arrived.clone(), gate.subscribe());
+        let seen = arrived.clone();
+        let open = gate.subscribe();
         let running = server::Server::start(move |stream| {
-            let (seen, open) = (seen.clone(), open.clone());
+            let seen = seen.clone();
+            let open = open.clone();
             server::http(stream, move |request| serve(request, seen.clone(), open.clone()))
         })
         .await

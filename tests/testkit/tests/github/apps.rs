@@ -33,7 +33,8 @@ impl World {
     }
 
     async fn token(&self, body: &Value) -> Answer {
-        let (base, id) = (self.github.base_url(), self.installation);
+        let base = self.github.base_url();
+        let id = self.installation;
         let request = client().post(format!("{base}/app/installations/{id}/access_tokens"));
         send(request.bearer_auth(jwt(&self.app, self.github.now())).json(body)).await
     }

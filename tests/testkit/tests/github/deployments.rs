@@ -225,7 +225,8 @@ async fn a_success_makes_prior_deployments_inactive(
     #[case] state: &str,
 ) {
     let world = World::new();
-    let (first, failed) = (world.deploy(before).await, world.deploy(before).await);
+    let first = world.deploy(before).await;
+    let failed = world.deploy(before).await;
     world.github.report_deployment(REPO, first, DeploymentState::Success).unwrap();
     world.github.report_deployment(REPO, failed, DeploymentState::Failure).unwrap();
     let second = world.deploy(after).await;

@@ -34,7 +34,8 @@ pub(crate) fn client() -> reqwest::Client {
 
 pub(crate) async fn send(request: reqwest::RequestBuilder) -> Answer {
     let answer = request.send().await.unwrap();
-    let (status, headers) = (answer.status().as_u16(), answer.headers().clone());
+    let status = answer.status().as_u16();
+    let headers = answer.headers().clone();
     Answer { status, headers, body: answer.bytes().await.unwrap().to_vec() }
 }
 

@@ -231,8 +231,8 @@ fn addresses_compare_as_in_argo_cd(
 
 #[test]
 fn without_consent_nothing_is_written_and_a_rollback_under_way_goes_on_looking() {
-    let (mut request, mut now) =
-        (request("acme/web", &json!([])), application(&json!({ "source": source("b") })));
+    let mut request = request("acme/web", &json!([]));
+    let mut now = application(&json!({ "source": source("b") }));
     let mut under_way = request.clone();
     next(&mut under_way, &now);
     now["metadata"]["annotations"]["belay.dev/moved-by"] = "bank/web".into();
@@ -245,8 +245,8 @@ fn a_stored_journal_is_read_and_undone() {
     let mut request = request("acme/web", &json!([]));
     let baseline = json!({ "attempt": 1, "revisions": { "0": "" }, "wasSet": true, "lastSync": "", "lastHistory": 4 });
     let stored = json!({ "rollback": "uid-back", "leftBehind": "x", "application": baseline, "gaveUp": { "timedOut": "y" } });
-    (request.journal, request.withdraw) =
-        (serde_json::from_str(&stored.to_string()).unwrap(), true);
+    request.journal = serde_json::from_str(&stored.to_string()).unwrap();
+    request.withdraw = true;
     assert_eq!(json!(request.journal), stored);
     let action = shown(&next(&mut request, &application(&json!({ "source": source(OURS) }))));
     assert!(action.ends_with("back to HEAD"), "{action}");

@@ -123,7 +123,10 @@ fn the_pause_mode_may_change_in_mid_rollout() {
 })]
 #[case::scaled_to_zero(|case: &mut Case| {
     let rollout = &mut case.workload().rollout;
-    (rollout.desired_replicas, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
+    rollout.desired_replicas = 0;
+    rollout.replicas = 0;
+    rollout.updated = 0;
+    rollout.available = 0;
     case.changed();
 })]
 #[case::another_target_has_it(|case: &mut Case|

@@ -167,7 +167,10 @@ fn resuming_is_also_checked_after_a_rollback() {
 fn resuming_needs_no_proof_at_zero_replicas() {
     let mut case = dropped();
     let rollout = &mut case.workload().rollout;
-    (rollout.desired_replicas, rollout.replicas, rollout.updated, rollout.available) = (0, 0, 0, 0);
+    rollout.desired_replicas = 0;
+    rollout.replicas = 0;
+    rollout.updated = 0;
+    rollout.available = 0;
     case.changed();
     case.work(300);
     assert_eq!(case.reason("ResumeUnproven"), None);

@@ -68,7 +68,8 @@ fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
     }
     let latest = source.last().cloned().unwrap();
     for _ in 0..3 {
-        let (items, tag) = (vec![latest.clone()], Some(latest.tag.clone()));
+        let items = vec![latest.clone()];
+        let tag = Some(latest.tag.clone());
         *case.github() =
             Versions { items, latest: tag.map(|tag| tag.to_string()), truncated: false };
         let wants = ask(case).unwrap().wanted;
@@ -97,7 +98,8 @@ fn every_scheme_gets_its_own_images_and_no_other() {
         // Belay is installed either while the running release is the newest, or after a newer one
         // exists.
         for is_late in [false, true] {
-            let (mut case, mut source) = (Case::bare(images[0]), Vec::new());
+            let mut case = Case::bare(images[0]);
+            let mut source = Vec::new();
             for tag in &images {
                 case.serve(tag, 'a');
             }

@@ -264,7 +264,8 @@ fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix(
 }
 
 fn serve_built(case: &mut Case, tag: &str, built: Option<i64>) {
-    let (digest, built) = (Some(digest('a')), built.map(at));
+    let digest = Some(digest('a'));
+    let built = built.map(at);
     let answer =
         ImageAnswer::Present { digest, missing_platforms: Vec::new(), built, details: None };
     case.registry.insert(image(tag), answer);
@@ -306,7 +307,8 @@ fn an_image_that_is_far_older_than_the_running_one_is_passed_over(
 #[test]
 fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
     let mut case = following("1.2.2", &[("range", "^1")]);
-    let (built, until) = (case.now - 400 * DAY, at(case.now + DAY));
+    let built = case.now - 400 * DAY;
+    let until = at(case.now + DAY);
     serve_built(&mut case, "1.8.0", Some(built));
     case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until, is_anonymous: false });
     list(&mut case, "1.2.2 1.8.0");

@@ -13,7 +13,9 @@ pub(crate) const IMG: &str = "spec.template.spec.containers[name=app].image";
 pub(crate) fn entry(who: &str, fields: Value) -> Value {
     let mut parts = who.split('/');
     let mut part = || parts.next().unwrap_or_default();
-    let (manager, operation, subresource) = (part(), part(), part());
+    let manager = part();
+    let operation = part();
+    let subresource = part();
     let operation = if operation == "A" { "Apply" } else { "Update" };
     let mut entry = json!({
         "manager": manager, "operation": operation, "apiVersion": "apps/v1",

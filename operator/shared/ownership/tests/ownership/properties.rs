@@ -181,7 +181,8 @@ proptest! {
         let other = Ownership::from_json(value.to_string().as_bytes()).unwrap();
         prop_assert_eq!(first.undecodable(), other.undecodable());
         let query = query.parse().unwrap();
-        let (first, other) = (first.lookup(&query, None), other.lookup(&query, None));
+        let first = first.lookup(&query, None);
+        let other = other.lookup(&query, None);
         prop_assert_eq!(notation::lines(&first), notation::lines(&other));
     }
 

@@ -154,7 +154,8 @@ async fn no_pause_outlives_the_release(
         let scaled = scaled.clone();
         async move { anyhow::Ok(scaled.get(name).await?.annotations().clone()) }
     };
-    let (pause_owner, pause) = (key("pause-owner"), SCALE_IN.to_owned());
+    let pause_owner = key("pause-owner");
+    let pause = SCALE_IN.to_owned();
     wait::until("the claim", wait::SOON, || async {
         let found = annotations("web").await.map_err(|error| format!("{error:#}"))?;
         let is_claimed = found.contains_key(&pause_owner) && found.contains_key(&pause);

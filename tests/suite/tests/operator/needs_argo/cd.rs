@@ -245,11 +245,13 @@ async fn argo_cd_answers_as_recorded() -> Result<()> {
         answers[name] = answer;
     };
     let set = |path: &str, value: Value| json!({ "patchType": "json", "patch": json!([{ "op": "add", "path": path, "value": value }]).to_string() });
-    let (none, patch) = (Value::Null, set("/spec/source/targetRevision", "v1".into()));
+    let none = Value::Null;
+    let patch = set("/spec/source/targetRevision", "v1".into());
     let sync = json!({ "infos": [{ "name": "belay-rollback", "value": MARK }] });
     keep("absent", 0, lab.call(Method::GET, "absent", &none).await?);
     keep("before", 0, lab.settled("web", 1).await?);
-    let (folder, away) = (lab.folder("web"), lab.folder("away"));
+    let folder = lab.folder("web");
+    let away = lab.folder("away");
     fs::rename(&folder, &away)?;
     keep("patch without git", 0, lab.call(Method::PATCH, "web", &patch).await?);
     keep("sync without git", 0, lab.call(Method::POST, "web/sync", &sync).await?);
@@ -297,7 +299,8 @@ async fn argo_cd_answers_as_recorded() -> Result<()> {
 #[tokio::test]
 async fn in_ordinary_set_ups_the_active_release_is_the_one_that_runs() -> Result<()> {
     let lab = Lab::start().await?;
-    let (bed, operator) = (&lab.bed, lab.operator()?);
+    let bed = &lab.bed;
+    let operator = lab.operator()?;
     let automatic = |source| json!({ "source": source, "syncPolicy": { "automated": { "prune": true, "selfHeal": true } } });
     let window = async {
         lab.window(false).await?;
@@ -403,7 +406,8 @@ async fn argo_cd_deploys_once_whichever_answer_is_bad() -> Result<()> {
 
 #[tokio::test]
 async fn argo_cd_syncs_once_with_consent_although_the_operator_dies() -> Result<()> {
-    let (lab, plan) = (Lab::start().await?, FaultPlan::new());
+    let lab = Lab::start().await?;
+    let plan = FaultPlan::new();
     let bed = &lab.bed;
     lab.deploy("web", json!({ "source": lab.source("web", "plain")? })).await?;
     // The writes record the start, the attempt, and then that the sync was accepted.

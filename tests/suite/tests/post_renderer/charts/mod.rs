@@ -340,7 +340,8 @@ fn images_are_what_kubectl_reads(manifest: &Manifest<'_>, objects: &[Value]) -> 
 }
 
 fn check_bytes(input: &[u8], output: &[u8], expected: &Change) -> Result<()> {
-    let (input, output) = (std::str::from_utf8(input)?, std::str::from_utf8(output)?);
+    let input = std::str::from_utf8(input)?;
+    let output = std::str::from_utf8(output)?;
     match expected {
         Change { in_place: Some(edits), gone: None, new: None, .. } => {
             let mut wanted = input.to_owned();
@@ -422,7 +423,8 @@ async fn every_chart_keeps_all_but_the_owned_image(
     let turns = Arc::new(Semaphore::new(CONCURRENCY));
     let mut runs = JoinSet::new();
     for chart in charts {
-        let (turns, plugins) = (turns.clone(), plugins.clone());
+        let turns = turns.clone();
+        let plugins = plugins.clone();
         runs.spawn(async move {
             let _turn = turns.acquire().await?;
             let name = chart.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -141,7 +141,8 @@ impl Comparison {
                 (_, _) => (Writer::Person, "kubectl-edit", number),
             };
 
-            let (plain, belay) = (&self.plain, &self.belay);
+            let plain = &self.plain;
+            let belay = &self.belay;
             try_join!(
                 plain.write(name, kind, manager, number),
                 belay.write(name, kind, manager, number)
@@ -216,23 +217,28 @@ impl Comparison {
         match action {
             Action::Upgrade(given) => flags = given,
             Action::FailsHalfway(given) => {
-                (flags, extra_object, run) = (given, INVALID.to_owned(), Run::Failure);
+                flags = given;
+                extra_object = INVALID.to_owned();
+                run = Run::Failure;
             }
             Action::FailsAtTheEnd(given) => {
-                (flags, extra_object, run) = (given, hook("post-upgrade", INVALID), Run::Failure);
+                flags = given;
+                extra_object = hook("post-upgrade", INVALID);
+                run = Run::Failure;
             }
             Action::FailsAtTheStart(given) => {
-                (flags, extra_object, run) = (given, hook("pre-upgrade", INVALID), Run::Failure);
+                flags = given;
+                extra_object = hook("pre-upgrade", INVALID);
+                run = Run::Failure;
             }
             Action::Forgotten(given) => {
                 flags = given;
                 self.belay.flags = "";
             }
             Action::Hook(phase, given) => {
-                (flags, extra_object) = (
-                    given,
-                    hook(phase, "{apiVersion: v1, kind: Secret, metadata: {name: invalid}}"),
-                );
+                flags = given;
+                extra_object =
+                    hook(phase, "{apiVersion: v1, kind: Secret, metadata: {name: invalid}}");
             }
             Action::DeletingHook => HOOK.clone_into(&mut extra_object),
             Action::Rollback(_) => {}

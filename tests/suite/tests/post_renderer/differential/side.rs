@@ -97,7 +97,8 @@ impl Kind {
             })
         };
         let job = || {
-            let (labels, image) = (json!({ "job": name }), self.image(name, number));
+            let labels = json!({ "job": name });
+            let image = self.image(name, number);
             let pod = json!({ "restartPolicy": "Never", "containers": [{ "name": "app", "image": image }] });
             json!({ "template": { "metadata": { "labels": labels }, "spec": pod } })
         };
@@ -258,7 +259,8 @@ impl Side {
     pub(super) async fn restore(&self, name: &str, kind: Kind) -> Result<()> {
         let mut saved = self.api(kind)?.get(name).await?;
         self.delete(name, kind).await?;
-        (saved.metadata.resource_version, saved.metadata.managed_fields) = (None, None);
+        saved.metadata.resource_version = None;
+        saved.metadata.managed_fields = None;
         let params = PostParams { field_manager: Some("restorer".into()), ..PostParams::default() };
         Ok(self.api(kind)?.create(&params, &saved).await.map(drop)?)
     }

@@ -213,7 +213,8 @@ impl Images {
         let mut decisions = decisions(report.unwrap_or_default());
         for step in checks {
             let Decides(place, wanted) = step else { continue };
-            let (namespace, object) = (self.scene.namespace_of(*place), place.object());
+            let namespace = self.scene.namespace_of(*place);
+            let object = place.object();
             let decision = decisions.remove(&format!("{namespace}/{object} {}", place.container()));
             ensure!(decision.unwrap_or("nothing") == *wanted, "{step:?}, but it is {decision:?}");
         }

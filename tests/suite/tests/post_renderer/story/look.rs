@@ -252,7 +252,8 @@ fn container(object: &Value, place: Place) -> Option<&Value> {
 /// Formats a container's live image and its owners, as in `1.1.0 by belay-operator/A + helm/U`.
 fn live(ownership: &Ownership, place: Place, object: &Value) -> Result<String> {
     let Some(container) = container(object, place) else { return Ok("absent".to_owned()) };
-    let (list, name) = (place.list(), place.container());
+    let list = place.list();
+    let name = place.container();
     let path = format!("spec.template.spec.{list}[name={name}].image").parse()?;
     let lookup = ownership.lookup(&path, None);
 

@@ -19,7 +19,9 @@ fn main() -> ExitCode {
 fn measure() -> Result<()> {
     let mut words = env::args_os().skip(1);
     let mut word = || words.next().context("usage: meter INPUT OUTPUT PROGRAM [ARGUMENT]...");
-    let (input, output, program) = (word()?, word()?, word()?);
+    let input = word()?;
+    let output = word()?;
+    let program = word()?;
     let arguments: Vec<_> = words.collect();
     let usage = meter::run(input.as_ref(), output.as_ref(), &program, &arguments)?;
     println!("{}", serde_json::to_string(&usage).context("print the measurement")?);

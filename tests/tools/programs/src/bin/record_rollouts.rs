@@ -51,7 +51,8 @@ async fn record(arguments: Arguments) -> Result<()> {
     let on = |bed| {
         wanted.iter().copied().filter(move |scenario| scenario.bed == bed).collect::<Vec<_>>()
     };
-    let (nodes, may_die) = (on(Bed::Nodes), on(Bed::NodesMayDie));
+    let nodes = on(Bed::Nodes);
+    let may_die = on(Bed::NodesMayDie);
     let (failed_with_nodes, failed_without_nodes) = tokio::try_join!(
         record_all(Bed::Nodes, &nodes, &out),
         record_all(Bed::NodesMayDie, &may_die, &out),
@@ -67,7 +68,8 @@ async fn record(arguments: Arguments) -> Result<()> {
 
     let bytes = size(&out)?;
     ensure!(bytes <= MAX_BYTES, "{} holds {bytes} bytes, more than {MAX_BYTES}", out.display());
-    let (count, seconds) = (wanted.len(), start.elapsed().as_secs());
+    let count = wanted.len();
+    let seconds = start.elapsed().as_secs();
     println!("{count} recorded in {seconds} s; {} holds {bytes} bytes", out.display());
     Ok(())
 }

@@ -20,7 +20,8 @@ pub(crate) fn rollback() -> Result<String> {
 /// The picture has its own background, so it suits light and dark pages. Each word is placed in its
 /// column, so tables stay aligned whatever font the reader has.
 pub(crate) fn draw(output: &str) -> Result<String> {
-    let (mut body, mut columns) = (String::new(), 0);
+    let mut body = String::new();
+    let mut columns = 0;
     for (row, line) in output.lines().enumerate() {
         write!(body, r#"<text y="{}">"#, MARGIN + 14 + row * HEIGHT)?;
         let mut column = 0;
