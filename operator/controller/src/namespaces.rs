@@ -125,8 +125,8 @@ impl Namespaces {
                 tracing::warn!(
                     namespace,
                     error = reason,
-                    "read the namespace; until that works, no update starts and no Release is \
-                     deleted"
+                    "could not read the namespace; until that works, no update starts and no \
+                     Release is deleted"
                 );
                 NamespaceSettings {
                     release_limit: ReleaseLimit::Unknown { reason },

@@ -198,7 +198,7 @@ fn stop_signal() -> Result<impl Future<Output = ()>> {
 
 /// Returns a future that completes on Ctrl-C.
 #[cfg(not(unix))]
-#[expect(clippy::unnecessary_wraps, reason = "elsewhere it can fail")]
+#[expect(clippy::unnecessary_wraps, reason = "the version for Unix can fail")]
 fn stop_signal() -> Result<impl Future<Output = ()>> {
     Ok(async {
         // Without a console there is no Ctrl-C, so run until killed.

@@ -226,7 +226,10 @@ async fn stop_operator(
                 bail!("stop the operator before its pauses are dropped: {}", error_chain(&error));
             }
             Err(error) => {
-                tracing::warn!(error = error_chain(&error), "stop the operator; it is tried again");
+                tracing::warn!(
+                    error = error_chain(&error),
+                    "could not stop the operator; will try again"
+                );
                 wait_before_retry(RETRY_DELAY).await;
             }
         }
@@ -255,7 +258,7 @@ async fn stop_operator(
             // the following rounds find any pause that it claims.
             tracing::warn!(
                 said = why_waiting,
-                "the operator has not said that it stopped; going on"
+                "the operator may still be running; removing its pauses anyway"
             );
             return Ok(());
         }

@@ -58,7 +58,10 @@ pub async fn operate(
     handle.set_not_ready(NotReady::ShuttingDown);
     handle.set_operator(None);
     if let Err(error) = election.release().await {
-        tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
+        tracing::warn!(
+            error = error_chain(&error),
+            "could not release the Lease; it will expire by itself"
+        );
     }
     outcome
 }
@@ -147,7 +150,7 @@ async fn run_as_leader(
     let ready = async {
         all_listed.recv().await;
         handle.set_ready();
-        tracing::info!(targets = operator.stores.workload_count(), "following");
+        tracing::info!(targets = operator.stores.workload_count(), "following the targets");
         std::future::pending::<()>().await;
     };
     let reconciles = async {

@@ -31,7 +31,8 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     };
     tracing::info!(
         health = %health.local_addr()?, admin = %admin.local_addr()?,
-        version = env!("CARGO_PKG_VERSION"), commit = belay_connect::build::commit(), "serving",
+        version = env!("CARGO_PKG_VERSION"), commit = belay_connect::build::commit(),
+        "serving the health checks and the debug pages",
     );
 
     let metrics = Arc::new(Metrics::new());

@@ -125,10 +125,7 @@ impl TagPoller {
         Some(self.clone().poll_tags(repository))
     }
 
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the delay collects targets; no condition ends it"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "waits for more targets to join the same poll")]
     async fn poll_tags(self: Arc<Self>, repository: Repository) {
         let mut next_poll = Instant::now();
         loop {

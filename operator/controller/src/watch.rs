@@ -212,7 +212,7 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
         tracing::warn!(
             kind = %K::kind(&()),
             error = error_chain(&error),
-            "watch; it is tried again"
+            "a watch failed; will try again"
         );
 
         self.failures = self.failures.saturating_add(1);

@@ -214,8 +214,10 @@ fn choose(
     }
 
     if owners.other.is_none() {
-        let warning = None;
-        return Choice::pass("owned by nobody but Helm", owners.other, warning);
+        return Choice {
+            decision: ImageDecision::PASS,
+            reason: "owned by nobody but Helm".to_owned(),
+        };
     }
 
     let warning = if !differs {

@@ -226,7 +226,7 @@ impl Poller {
         drop(state);
 
         let changed = !followers.is_empty();
-        tracing::debug!(%repo, next = %next_due, changed, ?wants, "read a repository");
+        tracing::debug!(%repo, next = %next_due, changed, ?wants, "polled a repository");
         if changed {
             (self.on_change)(repo, &followers);
         }

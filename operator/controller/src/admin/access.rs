@@ -37,11 +37,11 @@ impl Access {
 
         let sent = bearer_token(headers).ok_or(AccessDenied::WrongToken)?;
         let expected = credential_file::read(path).await.map_err(|error| {
-            tracing::error!(?path, %error, "read the token of the debug pages");
+            tracing::error!(?path, %error, "could not read the token of the debug pages");
             AccessDenied::UnreadableTokenFile
         })?;
         if expected.is_empty() || expected.len() > MAX_TOKEN_BYTES {
-            tracing::error!(?path, "read the token of the debug pages: it is empty or too long");
+            tracing::error!(?path, "the token of the debug pages is empty or too long");
             return Err(AccessDenied::UnreadableTokenFile);
         }
 

@@ -48,7 +48,7 @@ impl server::Pages for DebugPages {
                 response::body(StatusCode::OK, "application/json", json)
             }
             Err(error) => {
-                tracing::error!(%error, "print a debug page");
+                tracing::error!(%error, "could not print a debug page");
                 response::text(StatusCode::INTERNAL_SERVER_ERROR, "the page cannot be printed")
             }
         }

@@ -77,7 +77,7 @@ pub(super) async fn serve<H: Handler>(
         let stream = match accepted {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::debug!(%error, "accept a connection");
+                tracing::debug!(%error, "could not accept a connection");
                 // Wait before the next attempt, but do not delay the shutdown.
                 let has_stopped = timeout(ACCEPT_RETRY_DELAY, &mut stop).await.is_ok();
                 if has_stopped {
@@ -122,7 +122,7 @@ async fn serve_connection<H: Handler>(
 
     match timeout(limits.connection_timeout, served).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::debug!(%error, "serve a connection"),
+        Ok(Err(error)) => tracing::debug!(%error, "could not serve a connection"),
         Err(_) => tracing::debug!("a connection took too long"),
     }
 }

@@ -130,7 +130,7 @@ impl Operator {
 
         let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
         self.metrics.record_write(step_label, result);
-        tracing::info!(object = object_name(step), "carried out");
+        tracing::info!(object = object_name(step), "carried out the step");
         self.memory.with(key, KeyState::reset_backoff);
         self.handle_response(key, scope, step, response, old_policy.as_ref())
     }
@@ -157,7 +157,7 @@ impl Operator {
             && self.remember_refusal(key, scope, step, cause)
         {
             self.metrics.record_write(step_label, error.category());
-            tracing::warn!(error = error_chain(error), "write");
+            tracing::warn!(error = error_chain(error), "the API server refused a write");
             return ReconcileOutcome::Refused;
         }
         self.retry_write(key, step_label, error, retry_policy(scope, step))
@@ -249,7 +249,10 @@ impl Operator {
         if let Some(unexpected) = unexpected {
             let message = clip(&unexpected, MAX_OWNERSHIP_MESSAGE);
             let event = PlannedEvent::new(EventReason::UnexpectedOwnership, message);
-            tracing::error!(surprise = unexpected, "fields that belay owns");
+            tracing::error!(
+                surprise = unexpected,
+                "the operator owns other fields than it applied"
+            );
             self.record_events(key, scope.workload, vec![event]);
         }
     }
@@ -310,7 +313,7 @@ impl Operator {
                 return ReconcileOutcome::Failed;
             }
             ErrorClass::Transient | ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
-                tracing::warn!(error = error_chain(error), "write");
+                tracing::warn!(error = error_chain(error), "a write failed; will try again");
                 match retry {
                     Retry::Backoff => {
                         self.memory.with(key, |state| state.record_failed_write(Instant::now()))

@@ -104,7 +104,7 @@ impl Operator {
                 if workload.facts.deleting { None } else { Some(workload) }
             }
             Err(error) => {
-                tracing::warn!(error = error_chain(&error), "read {id}");
+                tracing::warn!(error = error_chain(&error), "could not read {id}; will try again");
                 self.queue.enqueue_after(&Key::Workload(id.clone()), RETRY_DELAY);
                 None
             }
@@ -118,7 +118,10 @@ impl Operator {
             Ok(false) => return Ok(()),
             Ok(true) => ReconcileOutcome::Nothing,
             Err(error) => {
-                tracing::warn!(error = error_chain(&error), "look for the workload of {key}");
+                tracing::warn!(
+                    error = error_chain(&error),
+                    "could not check whether {key} has a workload; will try again"
+                );
                 ReconcileOutcome::Failed
             }
         };

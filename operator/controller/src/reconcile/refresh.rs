@@ -152,7 +152,10 @@ impl Operator {
 
     /// Ends a reconcile whose facts could not be confirmed, and queues the key for another attempt.
     fn postpone(&self, key: &Key, error: &RefreshError) -> ReconcileOutcome {
-        tracing::warn!(error = error_chain(error), "confirm the next step; it is tried again");
+        tracing::warn!(
+            error = error_chain(error),
+            "could not confirm the facts behind the next step; will try again"
+        );
 
         let mut wait = RETRY_DELAY;
         if let RefreshError::Read(error) = error

@@ -205,7 +205,7 @@ impl Operator {
 
 fn log_events(events: &[PlannedEvent]) {
     for event in events {
-        tracing::info!(reason = event.reason, note = event.message, "event");
+        tracing::info!(reason = event.reason, note = event.message, "recording an event");
     }
 }
 

@@ -64,7 +64,7 @@ impl Operator {
             Err(error) => {
                 tracing::warn!(
                     error = error.to_string(),
-                    "list the Releases of {key}; it is tried again"
+                    "could not list the Releases of {key}; will try again"
                 );
                 self.queue.enqueue_after(key, RETRY_DELAY);
                 false

@@ -24,7 +24,7 @@ use crate::{
 
 /// What to read of a target's source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "a query lives for one reconcile")]
+#[expect(clippy::large_enum_variant, reason = "a query is dropped after one reconcile")]
 pub enum SourceQuery {
     Releases(ReleaseQuery),
     Tags(TagQuery),

@@ -101,7 +101,7 @@ impl Literal {
 
         let float = number.as_f64().unwrap_or_default();
         if float.fract() == 0.0 && (-I64_END..I64_END).contains(&float) {
-            #[expect(clippy::cast_possible_truncation, reason = "whole and within the range")]
+            #[expect(clippy::cast_possible_truncation, reason = "the checks above rule it out")]
             return Self::Integer(float as i64);
         }
         Self::Float(Float(float))

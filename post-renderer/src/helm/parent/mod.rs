@@ -23,7 +23,7 @@ const MAX_ANCESTORS: usize = 64;
 
 /// The program that started this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "a process has one parent")]
+#[expect(clippy::large_enum_variant, reason = "there is only one such value in a run")]
 pub enum Parent {
     /// The nearest Helm that runs a post-renderer.
     Helm(Invocation),

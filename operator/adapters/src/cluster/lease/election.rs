@@ -129,7 +129,7 @@ impl Candidate {
                 }
                 Err(error) => tracing::warn!(
                     error = error_chain(&error),
-                    "without its Lease the operator writes nothing; it tries again"
+                    "a request for the Lease failed; the operator writes only while it holds that"
                 ),
             }
 

@@ -162,7 +162,7 @@ impl CloudTokens {
                     tracing::warn!(
                         problem,
                         registry = image.registry(),
-                        "get a token with the operator's cloud identity"
+                        "could not get a token with the operator's cloud identity"
                     );
                     cached.record_failure(problem, clock.now());
                 }
