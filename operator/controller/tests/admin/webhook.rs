@@ -21,7 +21,8 @@ async fn deliveries_are_checked_before_anything_is_taken_from_them() {
         action: ReleaseAction::Published,
     };
     let good = || github.webhook(&event).unwrap();
-    let (file, (sender, hints)) = (tempfile::NamedTempFile::new().unwrap(), mpsc::channel());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (sender, hints) = mpsc::channel();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let url = format!("http://{address}/");
@@ -60,7 +61,8 @@ async fn deliveries_are_checked_before_anything_is_taken_from_them() {
 
 #[tokio::test]
 async fn a_registry_needs_the_secret_in_its_path_and_is_heard_unless_it_moves_no_tag() {
-    let (file, (sender, hints)) = (tempfile::NamedTempFile::new().unwrap(), mpsc::channel());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (sender, hints) = mpsc::channel();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let hint = move |hint| sender.send(hint).unwrap();

@@ -35,12 +35,12 @@ impl World {
         self.now = first.now;
         self.deployment.created =
             if first.target().is_some() { first.now } else { first.deployment.created };
-        self.github = first.github.clone();
-        self.fixed_tag = first.fixed_tag.clone();
-        self.registry = first.registry.clone();
-        self.pushed = first.pushed.clone();
-        self.cached = first.cached.clone();
-        self.was_deleted = first.was_deleted.clone();
+        self.github.clone_from(&first.github);
+        self.fixed_tag.clone_from(&first.fixed_tag);
+        self.registry.clone_from(&first.registry);
+        self.pushed.clone_from(&first.pushed);
+        self.cached.clone_from(&first.cached);
+        self.was_deleted.clone_from(&first.was_deleted);
         self.cleanup = first.cleanup.clone();
 
         for key in crate::promises::SHARED {
@@ -150,7 +150,7 @@ impl World {
             let image = self.image_of("1.0.0");
             let now = self.now;
             for container in &mut self.deployment.containers {
-                container.image = image.clone();
+                container.image.clone_from(&image);
                 container.owners = [("helm".to_owned(), now)].into();
             }
             self.by_person = None;

@@ -120,7 +120,7 @@ fn back_up(case: &mut Case) {
     let now = case.now;
     case.observed.target = Fact::known(None, at(now));
     let workload = case.workload();
-    workload.uid = "restored".to_owned();
+    workload.uid = String::from("restored");
     workload.created = at(now);
 }
 

@@ -118,7 +118,8 @@ impl Server {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
         let heads = Arc::<Mutex<Vec<String>>>::default();
-        let (seen, answer): (_, Arc<Script>) = (heads.clone(), Arc::new(answer));
+        let seen = heads.clone();
+        let answer: Arc<Script> = Arc::new(answer);
         let mut accepting = JoinSet::new();
         accepting.spawn(async move {
             let mut connections = JoinSet::new();

@@ -106,7 +106,8 @@ fn answer(route: &str, head: &Parts, requests: &Requests) -> Option<Value> {
             _ => None,
         };
     };
-    let (server, (namespace, resource)) = (api.split("/api").next()?, rest.split_once('/')?);
+    let server = api.split("/api").next()?;
+    let (namespace, resource) = rest.split_once('/')?;
     let user = ["authorization", "impersonate-user", "impersonate-group"]
         .map(|name| BTreeSet::from_iter(head.headers.get_all(name)));
     let seen = format!("{route}, server {server:?}, namespace {namespace}, user {user:?}");

@@ -132,7 +132,8 @@ impl FakeServer {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("listen")?;
         let port = listener.local_addr().context("read the port")?.port();
         let seen = Arc::new(Seen::default());
-        let (script, counted): (Arc<Script>, _) = (Arc::new(script), Arc::clone(&seen));
+        let script: Arc<Script> = Arc::new(script);
+        let counted = Arc::clone(&seen);
         let accepting = tokio::spawn(async move {
             // Aborted with the server, together with its connections.
             let mut serving = tokio::task::JoinSet::new();

@@ -218,7 +218,7 @@ impl Comparison {
             Action::Upgrade(given) => flags = given,
             Action::FailsHalfway(given) => {
                 flags = given;
-                extra_object = INVALID.to_owned();
+                extra_object = String::from(INVALID);
                 run = Run::Failure;
             }
             Action::FailsAtTheEnd(given) => {
