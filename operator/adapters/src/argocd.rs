@@ -126,7 +126,7 @@ impl ArgoCd {
 
         match response.status {
             200 if response.body["spec"].is_object() => Ok(response.body),
-            200 => Err(retry_later(&format!("{operation}: the answer is no Application"))),
+            200 => Err(retry_later(&format!("{operation}: the answer is not an Application"))),
             status if is_write => {
                 Err(ApplicationSync::answer_for_failed_write(&operation, status, &response.body))
             }

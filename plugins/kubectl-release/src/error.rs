@@ -101,7 +101,7 @@ impl Error {
         let class = match (status.code, status.reason.as_str()) {
             (404, _) => ErrorClass::NotFound,
             (401 | 403, _) => ErrorClass::Forbidden,
-            // `AlreadyExists` has the code 409 too, but is no conflict.
+            // `AlreadyExists` has the code 409 too, but is not a conflict.
             (409, "Conflict") => ErrorClass::Conflict,
             (504, _) => ErrorClass::Unreachable,
             _ => ErrorClass::Other,

@@ -88,7 +88,7 @@ impl ValueEdit<'_> {
         }
     }
 
-    /// Edits the entry at which the file's part of the path ends, whose value is no mapping.
+    /// Edits the entry at which the file's part of the path ends, whose value is not a mapping.
     fn replace_value(&self, parent: &Layout, entry: &Entry) -> Result<Vec<Replacement>, Obstacle> {
         let obstacle = |reason| Err(Obstacle { offset: entry.value.start, reason });
         match entry.form {

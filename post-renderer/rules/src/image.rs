@@ -223,9 +223,9 @@ fn choose(
     let warning = if !differs {
         None
     } else if settings.apply == ApplyMode::ServerSide {
-        Some("Helm will conflict with it, and should")
+        Some("Helm will report a conflict with that manager")
     } else {
-        Some("Helm may take the image from it")
+        Some("Helm may overwrite that manager's image")
     };
     Choice::pass("owned by a manager that is not listed", owners.other, warning)
 }

@@ -359,7 +359,7 @@ pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
     // Without a tag, the hook runs `latest`.
     let Some(tag) = hook.tag() else { return true };
     // The hook and the workload can differ although they have the same tag, if only the workload
-    // has a digest. A tag such as `tools` is no version of the application, and does not count.
+    // has a digest. A tag such as `tools` is not a version of the application, and does not count.
     // In a tag, `_` stands for the `+` before a version's build metadata.
     let without_build = tag.split('_').next().unwrap_or(tag);
     tag == "latest" || live.tag() == Some(tag) || Version::parse(without_build).is_some()

@@ -323,7 +323,7 @@ fn an_image_that_is_empty_in_the_chart_gets_the_live_one() {
     Followed::No,
     &["kubectl-edit"],
     "pass Deployment shop/web app ghcr.io/acme/web:1.0.0 (owned by a manager that is not listed: \
-     kubectl-edit, Update; warning: Helm will conflict with it, and should)"
+     kubectl-edit, Update; warning: Helm will report a conflict with that manager)"
 )]
 fn a_verdict_is_reported_in_one_line(
     #[case] apply: ApplyMode,

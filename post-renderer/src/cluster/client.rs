@@ -104,7 +104,8 @@ impl Cluster {
         let body = body.collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
                 return self.server_error(&format!(
-                    "gave an answer that is larger than {MAX_RESPONSE_MIB} MiB, as no object is"
+                    "gave an answer that is larger than {MAX_RESPONSE_MIB} MiB, too large \
+                     for an object"
                 ));
             }
             self.unreachable_error(error.as_ref())

@@ -58,7 +58,7 @@ pub fn resolve(location: &Location, expected: Option<&str>) -> Result<Destinatio
     Ok(destination)
 }
 
-/// Fails if `belay` and Helm differ in a server or a namespace. A namespace is no URL, so
+/// Fails if `belay` and Helm differ in a server or a namespace. A namespace is not a URL, so
 /// `normalize_url` leaves it as it is.
 fn ensure_same(setting: &'static str, ours: &str, helms: &str) -> Result<(), ConfigError> {
     if normalize_url(ours) == normalize_url(helms) {

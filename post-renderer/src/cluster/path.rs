@@ -11,7 +11,7 @@ const SEGMENT: &AsciiSet =
 pub(super) fn encode_segment(text: &str) -> Result<String, FetchError> {
     // The same rule as in client-go.
     if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
-        return Err(FetchError::Failed(format!("{text:?} is no name of an object")));
+        return Err(FetchError::Failed(format!("{text:?} is not a valid name of an object")));
     }
     Ok(utf8_percent_encode(text, SEGMENT).to_string())
 }

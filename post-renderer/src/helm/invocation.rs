@@ -54,7 +54,7 @@ pub enum ParseProblem {
     #[error("--{flag} lacks its value")]
     MissingValue { flag: &'static str },
     /// A malformed flag, such as `--=x`.
-    #[error("argument {argument} is no flag")]
+    #[error("argument {argument} is not a flag")]
     Syntax { argument: usize },
     #[error("--{flag} has a value that Helm would refuse")]
     Value { flag: &'static str },
@@ -62,7 +62,7 @@ pub enum ParseProblem {
     #[error("{count} of the arguments are neither flags nor values of flags")]
     Names { count: usize },
     /// Both a release name and a flag that generates one.
-    #[error("the release is both named and to be named")]
+    #[error("the release has a name, but a flag asks to generate one")]
     NamedTwice,
     #[error("an argument is not UTF-8 text")]
     Encoding,

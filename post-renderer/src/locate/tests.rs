@@ -17,7 +17,7 @@ fn shell() -> Parent {
 }
 
 fn hidden() -> Parent {
-    Parent::Hidden { reason: "this platform does not show it".to_owned() }
+    Parent::Hidden { reason: "it is not visible on this platform".to_owned() }
 }
 
 fn namespace(value: &str) -> LocationOptions {
@@ -135,7 +135,7 @@ fn a_token_is_compared_but_never_shown() {
 #[case::a_hidden_parent(
     hidden(),
     LocationOptions::default(),
-    "cannot be read: this platform does not show it; add `--kube-context NAME`"
+    "cannot be read: it is not visible on this platform; add `--kube-context NAME`"
 )]
 #[case::no_namespace(
     shell(),

@@ -407,7 +407,7 @@ fn without_empty_variable(argument: Arg) -> Arg {
 
 fn parse_keep_owner(name: &str) -> Result<String, &'static str> {
     match name.trim() {
-        "" => Err("a field manager has a name"),
+        "" => Err("the name of a field manager must not be empty"),
         name if owners::may_be_listed(name) => Ok(name.to_owned()),
         _ => Err("only the fields of controllers are kept; put a person's change into the chart"),
     }
@@ -416,11 +416,11 @@ fn parse_keep_owner(name: &str) -> Result<String, &'static str> {
 /// Why a value of `--timeout` is invalid.
 #[derive(Debug, thiserror::Error)]
 enum TimeoutError {
-    #[error("{0:?} is no duration")]
+    #[error("{0:?} is not a duration")]
     Milliseconds(String),
-    #[error("{0:?} is no duration such as 10s or 500ms")]
+    #[error("{0:?} is not a duration such as 10s or 500ms")]
     Syntax(String),
-    #[error("a run needs some time")]
+    #[error("it must be longer than zero")]
     Zero,
 }
 

@@ -31,7 +31,7 @@ impl OperatorStopper {
 
     /// Scales the operator's Deployment to zero, and returns how many pods it still has.
     pub async fn scale_to_zero(&self, namespace: &str, name: &str) -> Result<u64, RequestError> {
-        let operation = format!("scale Deployment {namespace}/{name} to none");
+        let operation = format!("scale Deployment {namespace}/{name} to zero");
         let patch = Patch::Merge(json!({ "spec": { "replicas": 0 } }));
         let deployments = request_builder::<Deployment>(namespace);
         let request = deployments.patch_subresource("scale", name, &PatchParams::default(), &patch);

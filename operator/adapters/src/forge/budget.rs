@@ -308,7 +308,7 @@ mod tests {
 
         budget.record_response(StatusCode::BAD_GATEWAY, &no_headers, false, now());
         let wait = budget.record_response(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();
-        assert_eq!(wait, at(3600), "a failure is no success");
+        assert_eq!(wait, at(3600), "a failure is not a success");
 
         budget.record_response(StatusCode::NOT_MODIFIED, &no_headers, false, now());
         let wait = budget.record_response(StatusCode::FORBIDDEN, &no_headers, true, now()).unwrap();

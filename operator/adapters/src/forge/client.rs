@@ -303,7 +303,7 @@ fn parse_body<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ForgeEr
         let problem = match error.classify() {
             serde_json::error::Category::Data => "its fields are not those GitHub documents",
             serde_json::error::Category::Eof => "it ends in the middle",
-            _ => "it is no JSON",
+            _ => "it is not JSON",
         };
         ForgeError::Unreadable { path: path.to_owned(), problem }
     })

@@ -85,7 +85,7 @@ async fn read(path: &Path) -> Result<String, ForgeError> {
         Ok(text) if text.len() <= MAX_FILE_BYTES => Ok(text),
         Ok(_) => Err(malformed(path, "it is too long")),
         Err(error) if error.kind() == ErrorKind::InvalidData => {
-            Err(malformed(path, "it is no text"))
+            Err(malformed(path, "it is not text"))
         }
         Err(source) => Err(ForgeError::Credential { path: path.to_owned(), source }),
     }

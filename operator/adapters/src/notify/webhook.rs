@@ -136,7 +136,7 @@ fn refused_url(refusal: &HostRefusal) -> SecretError {
             "has no TLS: use https, or name it in --allow-host as http://HOST:PORT"
         }
         HostRefusal::InvalidUrl => "must begin with https:// and have no user or password",
-        _ => "has a private address or another port than is allowed: name it in --allow-host",
+        _ => "has a private address or a port that is not allowed: name it in --allow-host",
     })
 }
 

@@ -104,16 +104,16 @@ pub enum ResponseProblem {
     #[error("the answer has another digest than was asked for")]
     OtherDigest,
     /// The hash of the body differs from the digest by which it was requested.
-    #[error("the answer does not have its digest")]
+    #[error("the answer does not match its digest")]
     CorruptContent,
-    #[error("the answer is no manifest")]
+    #[error("the answer is not a manifest")]
     NotAManifest,
     #[error("the manifest names no configuration")]
     NoConfiguration,
     #[error("the answer names no platform")]
     NoPlatform,
 
-    #[error("the answer is no list of tags")]
+    #[error("the answer is not a list of tags")]
     NotATagList,
     #[error("its Link header cannot be read, so the list may be incomplete")]
     MalformedLink,

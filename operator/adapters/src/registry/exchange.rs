@@ -164,7 +164,8 @@ impl Registry {
                     pace.slow_down();
                 }
 
-                // Unless the host names a delay, each one is twice as long as the one before.
+                // Unless the host names a delay, each one is twice as long as the one before. A
+                // named delay is at least a second, so the retries always come to an end.
                 let delay = throttling.requested_wait.unwrap_or(waited + FIRST_GAP);
                 waited += delay;
                 if waited <= MAX_RETRY_WAIT {

@@ -162,7 +162,7 @@ async fn under_every_fault_the_old_token_serves_until_it_expires(
 #[case("AWS_ROLE_ARN", "", "the pod has no AWS_ROLE_ARN")]
 #[case("AWS_ROLE_ARN", "wrong", "AWS STS answered 403 (AccessDenied)")]
 #[case("AWS_WEB_IDENTITY_TOKEN_FILE", "/dev/null", "names the empty file")]
-#[case("AWS_ENDPOINT_URL_ECR", "/no-host", "AWS_ENDPOINT_URL_ECR is no URL")]
+#[case("AWS_ENDPOINT_URL_ECR", "/no-host", "AWS_ENDPOINT_URL_ECR is not a URL")]
 #[tokio::test]
 async fn an_identity_that_is_set_up_wrongly_says_how(
     #[case] name: &str,

@@ -36,7 +36,7 @@ pub(super) struct Planned {
 
 impl Operator {
     /// Observes and plans. If too many baselines are being judged, it returns `Err` with the
-    /// outcome that ends the reconcile. That is no failure, and the key is queued again.
+    /// outcome that ends the reconcile. That is not a failure, and the key is queued again.
     pub(super) fn observe_and_plan(
         self: &Arc<Self>,
         key: &Key,

@@ -1,8 +1,8 @@
 //! The gates that a candidate must pass.
 //!
 //! The status shows only the first gate that stops a candidate, so they are checked in order of how
-//! useful their reasons are. The first ones say that a version is no update at all, and the later
-//! ones that it must wait.
+//! useful their reasons are. The first ones say that a version is not an update at all, and the
+//! later ones that it must wait.
 
 use std::{cell::OnceCell, cmp::Ordering};
 
@@ -141,7 +141,7 @@ impl Gates<'_> {
         self.check_may_start(candidate, selection)
     }
 
-    /// Checks the gates which say that a version is no update at all.
+    /// Checks the gates which say that a version is not an update at all.
     fn check_is_update(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
         if candidate.release.draft {
             return Some(GateRefusal::new(Gate::Draft, "the release is a draft"));

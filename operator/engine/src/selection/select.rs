@@ -221,7 +221,7 @@ fn find_fallbacks(
 ) -> Vec<Candidate> {
     let Some(choice) = choice else { return Vec::new() };
 
-    // An outranked release before the chosen one has been overtaken, so it is no fallback.
+    // An outranked release before the chosen one has been overtaken, so it is not a fallback.
     ranked
         .iter()
         .zip(refusals)

@@ -50,7 +50,7 @@ impl Shape {
     fn parse_version(text: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
         let parts = TagParts::parse(text)?;
         let version = parts.version()?;
-        // Commits have no order, so such a tag is no version.
+        // Commits have no order, so such a tag is not a version.
         if version.is_only_a_commit(pattern) {
             return None;
         }

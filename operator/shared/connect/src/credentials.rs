@@ -48,7 +48,7 @@ enum TokenError {
          run any kubectl command against this cluster, or use a credential plugin"
     )]
     NoValidOidcToken,
-    #[error("its token holds a line end or another character that no header may")]
+    #[error("its token has a line break or another character that is not valid in a header")]
     InvalidCharacter,
 }
 

@@ -11,7 +11,7 @@ pub enum ConfigError {
     Authority { path: PathBuf, reason: String },
     #[error(
         "no cluster is configured: there is no kubeconfig in KUBECONFIG or the home folder, and \
-         this is no pod"
+         this is not a pod"
     )]
     NoCluster,
     #[error("the kubeconfig has no current context")]

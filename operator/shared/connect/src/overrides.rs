@@ -134,7 +134,7 @@ fn check_impersonation(login: &AuthInfo) -> Result<(), ConfigError> {
 fn parse_url(purpose: &str, text: &str) -> Result<Uri, ConfigError> {
     text.parse().map_err(|error| {
         let redacted = redact::without_user(text);
-        ConfigError::Usage(format!("{purpose} {redacted:?} is no URL: {error}"))
+        ConfigError::Usage(format!("{purpose} {redacted:?} is not a URL: {error}"))
     })
 }
 

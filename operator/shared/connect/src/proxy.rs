@@ -98,20 +98,20 @@ impl Proxy {
     fn parse(url: &str, setting: ProxySetting, server: &Uri) -> Result<Self, ProxyError> {
         let invalid = |problem: &str| ProxyError {
             reason: format!("the proxy {} {problem}", redact::without_user(url)),
-            hint: format!("it stands in {setting}; write http://, https:// or socks5://HOST:PORT"),
+            hint: format!("it is set in {setting}; write http://, https:// or socks5://HOST:PORT"),
         };
 
         // hyper parses a proxy's URL only as part of a matcher, so this one matches every server.
         let matcher = Matcher::builder().all(url.trim()).build();
         let intercept = match matcher.intercept(server) {
             Some(intercept) if has_host(intercept.uri()) => intercept,
-            _ => return Err(invalid("is no proxy's URL")),
+            _ => return Err(invalid("is not a proxy's URL")),
         };
 
         let uri = match intercept.uri().scheme_str() {
             Some("http" | "https") => intercept.uri().clone(),
             Some("socks5" | "socks5h") => with_port(intercept.uri(), SOCKS_PORT)
-                .ok_or_else(|| invalid("is no proxy's URL"))?,
+                .ok_or_else(|| invalid("is not a proxy's URL"))?,
             _ => return Err(invalid("is of a kind that kubectl does not use either")),
         };
         Ok(Self { uri, login: intercept, setting })
@@ -129,14 +129,14 @@ impl Proxy {
     fn error(&self, problem: &str) -> BoxError {
         let advice = match self.setting {
             ProxySetting::Variable(_) => {
-                "; name the API server in NO_PROXY if it can be reached without"
+                "; name the API server in NO_PROXY if it can be reached directly"
             }
             ProxySetting::Flag | ProxySetting::Kubeconfig => "",
         };
 
         Box::new(ProxyError {
             reason: format!("the proxy {} {problem}", self.redacted_url()),
-            hint: format!("the proxy stands in {}{advice}", self.setting),
+            hint: format!("the proxy is set in {}{advice}", self.setting),
         })
     }
 
@@ -171,7 +171,7 @@ impl Proxy {
             Some(authority) => authority.as_str(),
             None => "the API server",
         };
-        self.error(&format!("opened no way to {target}: {reason}"))
+        self.error(&format!("opened no tunnel to {target}: {reason}"))
     }
 }
 

@@ -106,7 +106,8 @@ async fn handshake(proxy: Proxy, stream: Stream, server: Uri) -> Result<Stream, 
     // Both handshakes expect to open the connection themselves, so hand them the open one.
     let mut stream = Some(stream);
     let open_connection = service_fn(move |_: Uri| {
-        let stream = stream.take().ok_or_else(|| io::Error::other("the connection is used up"));
+        let stream =
+            stream.take().ok_or_else(|| io::Error::other("the connection has already been used"));
         future::ready(stream)
     });
 

@@ -91,7 +91,7 @@ fn first_existing_kubeconfig_sets_the_current_context() {
 #[case::context(&["--context", "red"], "context \"red\" does not exist")]
 #[case::cluster(&["--cluster", "red"], "cluster \"red\" does not exist in the kubeconfig")]
 #[case::user(&["--user", "red"], "user \"red\" does not exist in the kubeconfig")]
-#[case::url(&["--server", "https://bob:pw@x y"], "the API server \"https://x y\" is no URL")]
+#[case::url(&["--server", "https://bob:pw@x y"], "the API server \"https://x y\" is not a URL")]
 #[case::file(&["--kubeconfig", "/no/such/file"], "read the kubeconfig /no/such/file")]
 #[case::authority(
     &["--certificate-authority", "/no/ca"],

@@ -37,7 +37,7 @@ impl Target {
 
         let tags: Vec<_> = known.iter().map(|candidate| candidate.tag.as_str()).collect();
         let tags = if tags.is_empty() { "none".to_owned() } else { tags.join(", ") };
-        Err(Error::usage(format!("{text} is no candidate of {}", self.snapshot.name))
+        Err(Error::usage(format!("{text} is not a candidate of {}", self.snapshot.name))
             .with_cause(format!("Belay sees: {tags}"))
             .with_hint(self.why_command()))
     }

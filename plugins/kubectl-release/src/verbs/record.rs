@@ -180,7 +180,7 @@ fn build_revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
         name: "application".to_owned(),
         id: args.id.clone(),
         source: args.repo.as_ref().map(ToString::to_string).or_else(|| args.source.clone()),
-        type_: args.repo.as_ref().map(|_| "github".to_owned()),
+        type_: if args.repo.is_some() { Some("github".to_owned()) } else { None },
         metadata: None,
     }];
 

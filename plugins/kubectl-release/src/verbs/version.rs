@@ -45,7 +45,8 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     }
 
     if let Some(format) = args.output.machine_format() {
-        let report = build_report(operators.value().map(|_| installed.as_slice()), &server);
+        let listed = if operators.value().is_some() { Some(installed.as_slice()) } else { None };
+        let report = build_report(listed, &server);
         object::print(&report, &[format!("version/{PLUGIN_VERSION}")], format, session.out)?;
         return Ok(Exit::Done);
     }

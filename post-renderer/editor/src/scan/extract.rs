@@ -281,7 +281,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         if let Some(entry) = layout.entry()
             && matches!(entry.form, Form::Collection | Form::Unusable)
         {
-            let reason = "the image is no string that can be replaced";
+            let reason = "the image is not a string that can be replaced";
             layout.obstacle = Some(Obstacle { offset: entry.key.start, reason });
         }
 

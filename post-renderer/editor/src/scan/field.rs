@@ -90,6 +90,6 @@ impl Manifest<'_> {
         }
 
         let layout = Extractor::new(&tree, document_index, &self.prefix).find_layout(path);
-        layout.ok_or_else(|| obstacle("it is no entry of a mapping"))
+        layout.ok_or_else(|| obstacle("it is not an entry of a mapping"))
     }
 }

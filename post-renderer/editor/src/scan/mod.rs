@@ -50,7 +50,7 @@ pub const HOOK_ANNOTATION: &str = belay_render_rules::hooks::ANNOTATION;
 /// them all.
 const MAX_ALIASED_NODES: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";
-const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers differ about it";
+const NOT_STANDARD: &str = "the text there is not standard YAML, and parsers disagree about it";
 
 /// libyaml and its ports treat these as line breaks, and other parsers do not.
 const UNICODE_LINE_BREAKS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];

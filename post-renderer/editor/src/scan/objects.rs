@@ -83,7 +83,7 @@ impl Manifest<'_> {
 
 /// Adds `value` to `objects` or, if it is a List, each of its items.
 fn flatten(document: usize, mut value: Value, root: FieldPath, objects: &mut Vec<Object>) {
-    // Without a kind, the value is no Kubernetes object.
+    // Without a kind, the value is not a Kubernetes object.
     if !value["kind"].is_string() {
         return;
     }

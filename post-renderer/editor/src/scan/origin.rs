@@ -93,7 +93,7 @@ fn layout_of(tree: &Tree<'_>, node: NodeId) -> Option<Layout> {
     })
 }
 
-/// Describes a node that is no mapping, together with the mapping in which it is a value.
+/// Describes a node that is not a mapping, together with the mapping in which it is a value.
 fn value_at(tree: &Tree<'_>, node: NodeId) -> Reached {
     for (id, candidate) in tree.nodes.iter().enumerate() {
         if let NodeKind::Mapping { entries, .. } = &candidate.kind

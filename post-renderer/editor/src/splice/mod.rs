@@ -104,7 +104,7 @@ pub enum SpliceError {
         reason: &'static str,
     },
     /// The live image is empty or contains invalid characters.
-    #[error("edit {subject}: the live image {image:?} is no image reference")]
+    #[error("edit {subject}: the live image {image:?} is not an image reference")]
     Unwritable { subject: String, image: String },
     /// Two edits name the same field. Holds its [`Field::subject`].
     #[error("edit {0}: it is named twice")]
@@ -235,7 +235,7 @@ fn refuse_duplicates(edits: &[Edit]) -> Result<(), SpliceError> {
 }
 
 fn refuse_unwritable_image(edit: &Edit) -> Result<(), SpliceError> {
-    // A value that is no string counts as an empty image, which is not writable.
+    // A value that is not a string counts as an empty image, which is not writable.
     let image = edit.action.value().as_str().unwrap_or_default();
     if edit.field.is_image && !is_writable(image) {
         let subject = edit.field.subject.clone();

@@ -217,7 +217,7 @@ fn override_merged(
         entry.form == Form::Alias || matches!(input[..end].last(), Some(b'}' | b']'));
     let obstacle = Obstacle {
         offset: entry.key.start,
-        reason: "it comes from a merge key whose end cannot be told",
+        reason: "it comes from a merge key whose end cannot be found",
     };
     if !is_end_exact {
         return Err(obstacle);

@@ -58,7 +58,7 @@ fn an_edit_changes_only_its_field(
 #[rstest]
 #[case("m: &m {a: 1}\nx: *m\n", "through an alias")]
 #[case("m: {a: &a 1}\nx: *a\n", "its anchor")]
-#[case("m: []\n", "no entry of a mapping")]
+#[case("m: []\n", "not an entry of a mapping")]
 fn a_shared_or_unreachable_field_is_refused(#[case] input: &str, #[case] why: &str) {
     let error = edited(input, "a", &Strip(json!(5))).unwrap_err().to_string();
     assert!(error.contains(why), "{error}");

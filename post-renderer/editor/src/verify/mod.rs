@@ -49,7 +49,7 @@ pub enum VerifyError {
     #[error("read {subject} again: it is not what it was meant to be ({reader})")]
     Value { subject: String, reader: Reader },
     /// An edited document differs in more than the intended fields.
-    #[error("compare document {document} of the manifest: more than the edits differs ({reader})")]
+    #[error("compare document {document} of the manifest: it differs outside the edits ({reader})")]
     ExtraChange { document: usize, reader: Reader },
 }
 

@@ -413,10 +413,10 @@ fn a_token_is_never_printed() {
 #[rstest]
 #[case(ParseProblem::UnknownFlag { argument: 4 }, "argument 4 is a flag that is not known here")]
 #[case(ParseProblem::MissingValue { flag: "namespace" }, "--namespace lacks its value")]
-#[case(ParseProblem::Syntax { argument: 4 }, "argument 4 is no flag")]
+#[case(ParseProblem::Syntax { argument: 4 }, "argument 4 is not a flag")]
 #[case(ParseProblem::Value { flag: "force" }, "--force has a value that Helm would refuse")]
 #[case(ParseProblem::Names { count: 3 }, "3 of the arguments are neither flags nor values of flags")]
-#[case(ParseProblem::NamedTwice, "the release is both named and to be named")]
+#[case(ParseProblem::NamedTwice, "the release has a name, but a flag asks to generate one")]
 #[case(ParseProblem::Encoding, "an argument is not UTF-8 text")]
 #[case(ParseProblem::Command, "its command runs no post-renderer")]
 fn a_problem_reads_as_part_of_a_sentence(#[case] problem: ParseProblem, #[case] expected: &str) {

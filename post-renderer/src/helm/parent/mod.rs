@@ -64,7 +64,7 @@ pub fn id() -> Option<u32> {
 pub fn detect() -> Parent {
     let parent_id = id();
     let parent = match parent_id.or_else(parent_id_in_process_table) {
-        None => Parent::Hidden { reason: "this platform does not show it".to_owned() },
+        None => Parent::Hidden { reason: "it is not visible on this platform".to_owned() },
         Some(0) => Parent::Hidden { reason: "it runs in another PID namespace".to_owned() },
         Some(parent) => search(parent, platform::read_process),
     };
@@ -163,13 +163,15 @@ fn identify(process: &Process) -> Parent {
     let Process { arguments, executable, folder, .. } = process;
     let program = process.program();
     if program.is_empty() {
-        return Parent::Hidden { reason: "neither its executable nor its name shows".to_owned() };
+        return Parent::Hidden {
+            reason: "neither its executable nor its name is visible".to_owned(),
+        };
     }
     if !name::is_helm(&program) {
         return Parent::Other { program };
     }
     let Some((_, arguments)) = arguments.split_first() else {
-        return Parent::Hidden { reason: format!("the arguments of {program} do not show") };
+        return Parent::Hidden { reason: format!("the arguments of {program} are not visible") };
     };
 
     let words: Vec<_> =

@@ -128,9 +128,9 @@ fn kind(parent: &Parent) -> String {
 #[case(Some("/bin/helm"), &["helm", "-n", "x", "secrets", "upgrade"], "other helm (a plugin's command)")]
 #[case(Some("/bin/helm"), &["helm"], "other helm (a plugin's command)")]
 #[case(Some("/usr/bin/make"), &["make", "TOKEN=hunter2"], "other make")]
-#[case(None, &[], "hidden neither its executable nor its name shows")]
-#[case(Some("/bin/helm"), &[], "hidden the arguments of helm do not show")]
-#[case(None, &[""], "hidden neither its executable nor its name shows")]
+#[case(None, &[], "hidden neither its executable nor its name is visible")]
+#[case(Some("/bin/helm"), &[], "hidden the arguments of helm are not visible")]
+#[case(None, &[""], "hidden neither its executable nor its name is visible")]
 fn a_process_is_a_helm_by_its_executable_and_its_command(
     #[case] executable: Option<&str>,
     #[case] arguments: &[&str],

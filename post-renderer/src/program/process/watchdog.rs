@@ -119,7 +119,7 @@ fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
     let progress = reporter.progress();
     // A run that has got as far as `succeeded` was writing its output.
     let written =
-        if progress.succeeded { "what was written is not whole" } else { "nothing was written" };
+        if progress.succeeded { "the output is incomplete" } else { "nothing was written" };
     reporter.fail(progress, format!("{why}; {written}"));
 
     if let Some(signal) = signal.filter(|signal| FATAL_SIGNALS.contains(signal)) {

@@ -142,7 +142,7 @@ impl<'a> RelatedObjects<'a> {
     }
 
     /// Reads which versions wait for an approval. The answer only refines a warning, so a target
-    /// that cannot be read is no failure.
+    /// that cannot be read is not a failure.
     fn read_unapproved(&mut self, run: &Run<'_>, reader: &Reader) {
         let targets: Vec<_> = run
             .non_hook_workloads()

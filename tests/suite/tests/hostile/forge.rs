@@ -52,7 +52,7 @@ fn cases(trap: &Trap) -> Vec<Case> {
     let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
     let long = release(&format!("\"tag_name\":\"{}\",\"published_at\":null", "1".repeat(1 << 20)));
     vec![
-        latest("page", "<html>Please log in</html>", "it is no JSON"),
+        latest("page", "<html>Please log in</html>", "it is not JSON"),
         latest("null", "null", FIELDS),
         latest("list", "[]", FIELDS),
         latest("number", &release(r#""tag_name":7,"published_at":null"#), FIELDS),

@@ -29,8 +29,8 @@ const PASSWORD: &str = "hunter2-of-the-registry";
 /// The operator must not quote anything from a hostile response.
 const QUOTED: &str = "a text that nobody should be shown";
 
-const NO_MANIFEST: &str = "the answer is no manifest";
-const NOT_ITS_DIGEST: &str = "the answer does not have its digest";
+const NO_MANIFEST: &str = "the answer is not a manifest";
+const NOT_ITS_DIGEST: &str = "the answer does not match its digest";
 const TOO_SLOW: &str = "no whole answer within 3 s";
 const TOO_LARGE: &str = "the answer is too large";
 /// Forbidden and missing images get the same message.

@@ -40,7 +40,7 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     let late = cli(&bed, &pipeline).run().await;
     ensure!(late.exit == Exit::Timeout && late.stderr.contains("waits at Approval"), "{late:?}");
     let typo = cli(&bed, &["reject", "web", "v1.10"]).run().await;
-    has(&typo.stderr, &["v1.10 is no candidate of web", "Belay sees: v1.1.0"])?;
+    has(&typo.stderr, &["v1.10 is not a candidate of web", "Belay sees: v1.1.0"])?;
 
     cli(&bed, &["reject", "jobs", "1.1.0"]).run().await.ok()?;
     all_at(Gate::Blocked).await?;

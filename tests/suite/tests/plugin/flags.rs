@@ -90,10 +90,10 @@ async fn the_proxy_and_the_password_of_the_command_line_are_used() -> Result<()>
     let ran = shell.run("status --proxy-url http://u:hidden@127.0.0.1:1").await?;
     assert_eq!(ran.exit, Exit::Error, "{ran:?}");
     ensure!(ran.stderr.contains("the proxy http://127.0.0.1:1 cannot be connected to"), "{ran:?}");
-    ensure!(ran.stderr.contains("hint: the proxy stands in --proxy-url"), "{ran:?}");
+    ensure!(ran.stderr.contains("hint: the proxy is set in --proxy-url"), "{ran:?}");
     let ran = shell.run("status --proxy-url :hidden@:").await?;
     assert_eq!(ran.exit, Exit::Error, "{ran:?}");
-    ensure!(ran.stderr.contains("is no proxy's URL\nhint: it stands in --proxy-url"), "{ran:?}");
+    ensure!(ran.stderr.contains("is not a proxy's URL\nhint: it is set in --proxy-url"), "{ran:?}");
     ensure!(!ran.stderr.contains("hidden"), "{ran:?}");
     Ok(())
 }

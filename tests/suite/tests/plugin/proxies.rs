@@ -286,14 +286,14 @@ async fn the_proxy_of_the_environment_is_used_and_resolves_the_name(
 #[rstest]
 #[case::http_asks("http", Script::Login, "", "asks for a user and a password")]
 #[case::http_declines("http", Script::Login, "ann:hidden@", "does not accept the user")]
-#[case::http_refuses("http", Script::Refuse, "", "opened no way to 127.0.0.1:")]
-#[case::http_closes("http", Script::Close, "", "opened no way to 127.0.0.1:")]
+#[case::http_refuses("http", Script::Refuse, "", "opened no tunnel to 127.0.0.1:")]
+#[case::http_closes("http", Script::Close, "", "opened no tunnel to 127.0.0.1:")]
 #[case::https_asks("https", Script::Login, "", "asks for a user and a password")]
-#[case::https_closes("https", Script::Close, "", "opened no way to 127.0.0.1:")]
+#[case::https_closes("https", Script::Close, "", "opened no tunnel to 127.0.0.1:")]
 #[case::socks_asks("socks5", Script::Login, "", "asks for a user and a password")]
 #[case::socks_declines("socks5", Script::Login, "ann:hidden@", "does not accept the user")]
-#[case::socks_refuses("socks5", Script::Refuse, "", "opened no way to 127.0.0.1:")]
-#[case::socks_closes("socks5", Script::Close, "", "opened no way to 127.0.0.1:")]
+#[case::socks_refuses("socks5", Script::Refuse, "", "opened no tunnel to 127.0.0.1:")]
+#[case::socks_closes("socks5", Script::Close, "", "opened no tunnel to 127.0.0.1:")]
 #[tokio::test]
 async fn a_proxy_that_opens_no_way_is_named_and_not_the_server(
     #[case] scheme: &str,
@@ -307,7 +307,7 @@ async fn a_proxy_that_opens_no_way_is_named_and_not_the_server(
     let proxy = format!("the proxy {scheme}://{} {words}", behind.proxy.address);
     ensure!(ran.stderr.contains(&proxy) && !ran.stderr.contains("hidden"), "{ran:?}");
     ensure!(
-        ran.stderr.ends_with("hint: the proxy stands in proxy-url of the kubeconfig\n"),
+        ran.stderr.ends_with("hint: the proxy is set in proxy-url of the kubeconfig\n"),
         "{ran:?}"
     );
     Ok(())
@@ -346,7 +346,7 @@ async fn nobody_behind_the_proxys_address_is_the_proxys_fault() -> Result<()> {
         ran.stderr.contains("the proxy http://127.0.0.1:1 cannot be connected to: "),
         "{ran:?}"
     );
-    let hint = "hint: the proxy stands in HTTPS_PROXY; name the API server in NO_PROXY";
+    let hint = "hint: the proxy is set in HTTPS_PROXY; name the API server in NO_PROXY";
     ensure!(ran.stderr.contains(hint) && !ran.stderr.contains("hidden"), "{ran:?}");
     Ok(())
 }

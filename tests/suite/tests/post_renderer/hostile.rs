@@ -394,7 +394,7 @@ users:
     "{client-key-data: aHVudGVyMg==, client-certificate-data: aHVudGVyMg==}",
     "127.0.0.1"
 )]
-#[case::no_header("{token: \"hunter2\\n\"}", "its token holds a line end")]
+#[case::no_header("{token: \"hunter2\\n\"}", "its token has a line break")]
 #[case::password("{username: alice, password: hunter2}", "Connection refused")]
 #[tokio::test]
 async fn a_broken_kubeconfig_is_told_without_its_secrets(

@@ -158,7 +158,7 @@ async fn a_name_that_would_lead_elsewhere_is_never_asked_for(
 ) -> Result<()> {
     let server = operated().await?;
     let belay = Belay::at(&server.url(), "shop")?.input(WEB_MANIFEST.replace(from, to));
-    belay.run().await?.refused(&["is no name of an object"]);
+    belay.run().await?.refused(&["is not a valid name of an object"]);
     assert_eq!(server.connections(), 0);
     Ok(())
 }

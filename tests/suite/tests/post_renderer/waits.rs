@@ -46,7 +46,7 @@ async fn a_server_that_does_not_answer_is_not_waited_for(
 /// The output is too short to fill a pipe, but this pipe is already full.
 #[rstest]
 #[case::deadline(None, &["not done within 1s", "standard output is not read"])]
-#[case::signal(Some(Signal::TERM), &["ended by SIGTERM", "what was written is not whole"])]
+#[case::signal(Some(Signal::TERM), &["ended by SIGTERM", "the output is incomplete"])]
 #[tokio::test]
 async fn a_short_output_that_nobody_takes_is_not_waited_for(
     #[case] signal: Option<Signal>,

@@ -82,7 +82,10 @@ impl Writer {
         let Some(created) = self.create(scope.namespace, &target).await? else {
             let operation =
                 describe_operation::<ReleaseTarget>("create", scope.namespace, scope.target);
-            return Err(RequestError::conflict(&operation, "it exists, although none was seen"));
+            return Err(RequestError::conflict(
+                &operation,
+                "it exists, but the watch has not shown it yet",
+            ));
         };
         Ok(created)
     }

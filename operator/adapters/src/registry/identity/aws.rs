@@ -162,7 +162,7 @@ fn signed_headers(
 ) -> Result<HeaderMap, BoxError> {
     let url = match url.parse::<reqwest::Url>() {
         Ok(url) if url.has_host() => url,
-        _ => return Err("AWS_ENDPOINT_URL_ECR is no URL".into()),
+        _ => return Err("AWS_ENDPOINT_URL_ECR is not a URL".into()),
     };
 
     let identity = keys.into();

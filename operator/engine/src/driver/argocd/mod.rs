@@ -85,7 +85,8 @@ impl ApplicationSync {
             }
         }
 
-        // Without the option, several revisions are no error: each is matched to its own source.
+        // Without the option, several revisions are not an error: each is matched to its own
+        // source.
         let any_type = None;
         let chosen = match resolved.option(REVISION_NAME)? {
             Some(_) => Some(resolved.find_revision(REVISION_NAME, any_type)?),

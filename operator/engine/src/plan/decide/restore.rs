@@ -103,7 +103,8 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
     });
 
     // A restore passes no gate, so the other member must have finished its update to the version,
-    // and it must have failed on neither of the two. A first pin is no update, and does not count.
+    // and it must have failed on neither of the two. A first pin is not an update, and does not
+    // count.
     let is_good = was_updated_before_creation
         && !is_first_pin(release)
         && target.group.mismatch.is_none()

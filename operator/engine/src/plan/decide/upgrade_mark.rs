@@ -52,7 +52,7 @@ fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
     {
         let run = target.active.and_then(open_activation);
         let ran_before_write = run.is_some_and(|run| run.start_time.0 < written);
-        // The run of an accepted image begins only with Helm's write, but it is no update.
+        // The run of an accepted image begins only with Helm's write, but it is not an update.
         if ran_before_write || runs_accepted(target, &mark) {
             mark.until = mark.until.min(written);
         }

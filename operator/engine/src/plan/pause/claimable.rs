@@ -64,7 +64,7 @@ pub(super) fn check<'a>(
         )));
     }
 
-    // A refused renewal is no obstacle while the pause is still in place.
+    // A refused renewal is not an obstacle while the pause is still in place.
     let is_claimed = facts.our_pause(request.mode).is_some() && claim::find_ours(target).is_some();
     if !is_claimed
         && let Some(backoff) = claim::backoff(target.observed, name, PauseWrite::Claim, target.now)

@@ -267,7 +267,7 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
         return format!("; if its tag is not {template}, set {key}");
     }
 
-    // The form of the tags is derived from the running one. If that is no version, nothing has
+    // The form of the tags is derived from the running one. If that is not a version, nothing has
     // shown whether they begin with `v`.
     let running = target.asked_image();
     let running_version = running.as_ref().and_then(ImageRef::tag).and_then(Version::parse);

@@ -131,7 +131,7 @@ fn moved_by_peer<'a>(
         // target last ran that digest. Otherwise the other member is the one that is behind.
         let is_ahead = moved >= active_since
             && activations(release).iter().all(|run| end_time(run).is_some_and(|end| end < moved));
-        // A Release from before the target followed a fixed tag is no version of that tag.
+        // A Release from before the target followed a fixed tag is not a version of that tag.
         (is_ahead && version(release).is_digest()).then_some((release, moved))
     })
 }
@@ -149,7 +149,7 @@ fn last_migration<'a>(
     let (release, last) = migrations.max_by_key(|(_, record)| {
         (record.since, matches!(record.outcome, MigrationOutcome::Failed(_)))
     })?;
-    // A Release from before the target followed a fixed tag is no version of that tag.
+    // A Release from before the target followed a fixed tag is not a version of that tag.
     let is_under_way =
         last.outcome.is_under_way() && last.since > active_since && version(release).is_digest();
     is_under_way.then_some((release, last.since))

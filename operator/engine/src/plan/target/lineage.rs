@@ -159,7 +159,7 @@ impl<'a> Target<'a> {
         }
 
         // A later block of the same Release replaces the earlier one, which then shows only in the
-        // count. A failure that a new version has followed is counted too, but was no rollback.
+        // count. A failure that a new version has followed is counted too, but was not a rollback.
         let has_only_failed =
             verdict(previous.activation) == Some(Verdict::Failed) && next.is_first();
         block.ordinal > previous.activation.ordinal && block.count > 1 && !has_only_failed

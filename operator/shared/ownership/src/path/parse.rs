@@ -57,8 +57,8 @@ pub enum PathProblem {
     Unclosed,
     /// A bare word in brackets, such as `[app]`.
     #[error(
-        "this is no item: write ['key'] for a field, [name=app] or [0] for an item, [=\"v\"] for a \
-         member of a set, [*] for all"
+        "this is not a valid item: write ['key'] for a field, [name=app] or [0] for an item, \
+         [=\"v\"] for a member of a set, [*] for all"
     )]
     NoItem,
     /// A key field without a value, such as `[name=]`.

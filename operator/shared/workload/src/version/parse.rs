@@ -96,7 +96,7 @@ impl<'t> TagParts<'t> {
     }
 
     /// Whether a version can begin after this prefix. A single number that is attached to a word,
-    /// as in `pg16`, is no version unless the word marks a build.
+    /// as in `pg16`, is not a version unless the word marks a build.
     fn can_start_here(&self) -> bool {
         let is_inside_numbers =
             self.prefix.trim_end_matches('.').ends_with(|last: char| last.is_ascii_digit());
@@ -131,7 +131,7 @@ impl<'t> TagParts<'t> {
         name.trim_end_matches(PRODUCT_SEPARATORS)
     }
 
-    /// Parses the parts. Returns `None` if they are no version after all.
+    /// Parses the parts. Returns `None` if they are not a version after all.
     pub fn version(&self) -> Option<Version> {
         let mut numbers = self
             .numbers

@@ -90,8 +90,8 @@ impl<'a> Search<'a> {
         // A key that holds the rendered tag but is not beside the repository may do so by
         // coincidence.
         if !is_template_clear && with_version.iter().any(|key| !self.has_same_repository(key)) {
-            // It is trusted only if it has no rival. An empty tag beside the repository is no rival
-            // of a global key, because an empty tag commonly falls back to the global one.
+            // It is trusted only if it has no rival. An empty tag beside the repository is not a
+            // rival of a global key, because an empty tag commonly falls back to the global one.
             let is_alone = with_version.len() == 1
                 && (empty_with_repository.is_empty() || with_version[0].is_global());
             // If the rendered image is unknown, every key with a value is in `with_version`, so
