@@ -370,7 +370,7 @@ fn an_automatic_rollback_asks_the_registry_and_survives_its_outage() {
 
 #[rstest]
 #[case("belay.dev/bake", "soon")]
-#[case("belay.dev/scaledobject", "web")]
+#[case("belay.dev/scaledobject", "Not_A_Name")]
 #[case("belay.dev/range", "1.2.3")]
 fn bad_configuration_is_named_and_nothing_is_written(#[case] key: &str, #[case] value: &str) {
     let mut world = world(&[]);

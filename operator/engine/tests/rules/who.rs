@@ -114,7 +114,7 @@ fn observing_writes_the_status_alone() {
 #[case("target", "Not A Name")]
 #[case("take-over", "kubectl-edit")]
 #[case("take-over", "argocd-controller")]
-#[case("scaledobject", "web")]
+#[case("scaledobject", "Not_A_Name")]
 fn bad_configuration_is_named_with_key_and_value(#[case] name: &str, #[case] value: &str) {
     let mut case = Case::new();
     case.publish("v1.1.0");

@@ -269,7 +269,7 @@ mod tests {
         text: &str,
     ) {
         let error = chosen("https://a.example", &[("HTTPS_PROXY", text)]).unwrap_err();
-        assert!(error.hint.starts_with("it stands in HTTPS_PROXY"), "{error:?}");
+        assert!(error.hint.starts_with("it is set in HTTPS_PROXY"), "{error:?}");
         assert!(!error.reason.contains("hidden"), "{error:?}");
     }
 }

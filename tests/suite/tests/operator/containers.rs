@@ -96,7 +96,7 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
 #[rstest]
 #[case::repo("repo", "not a repository")]
 #[case::exhaustive_number("deadline", "99999999999999999999s")]
-#[case::exhaustive_scaled_object("scaledobject", "web")]
+#[case::exhaustive_scaled_object("scaledobject", "Not_A_Name")]
 #[case::exhaustive_target("target", "..")]
 #[tokio::test]
 async fn a_bad_annotation_stalls_its_own_target_alone(
