@@ -52,7 +52,7 @@ fn may_delete(
         Some(helm) => helm.command == Command::Upgrade && !helm.is_dry_run(),
         // A program that embeds Helm, such as OpenTofu's provider, has no Helm command line.
         // Without the release's name, an install of a chart with nothing but hooks looks the same.
-        None if context.is_embedded() => context.cli.location().release.is_some(),
+        None if context.parent.embeds_helm() => context.cli.location().release.is_some(),
         // Helm 4 has started the plugin, but its command line is hidden, so it may be upgrading.
         None => {
             matches!(context.parent, Parent::Hidden { .. })

@@ -17,8 +17,6 @@ use std::{
     process::ExitCode,
 };
 
-use belay_workload::is_helm;
-
 pub use self::process::{exit, output::FAILURE_LINE};
 use self::{
     cli::{Cli, Fields, Reporting},
@@ -50,7 +48,7 @@ impl Context {
     /// Whether Helm is known to install or upgrade with the output, even if only as a dry run.
     fn is_deploying(&self) -> bool {
         let command = self.parent.helm().map(|helm| &helm.command);
-        self.is_embedded() || matches!(command, Some(Command::Install | Command::Upgrade))
+        self.parent.embeds_helm() || matches!(command, Some(Command::Install | Command::Upgrade))
     }
 
     /// Whether Helm is known to write the output to the cluster. Only then does `belay` write too.
@@ -74,11 +72,6 @@ impl Context {
         let previews_upgrade = self.parent.helm().is_some_and(|helm| helm.is_upgrade);
         self.is_deploying() || previews_upgrade || self.cli.keeps(Fields::All)
     }
-
-    /// Whether the parent is a program that embeds Helm, such as OpenTofu's provider.
-    fn is_embedded(&self) -> bool {
-        matches!(&self.parent, Parent::Other { program } if is_helm(program))
-    }
 }
 
 pub fn main() -> ExitCode {
@@ -97,7 +90,7 @@ pub fn main() -> ExitCode {
     let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
     reporter.catch_panics();
     let watchdog = Watchdog::start(cli.timeout, parent_id, signals, reporter.clone());
-    let is_planning = parent.helm().is_none() && parent::is_planning();
+    let is_planning = parent.embeds_helm() && parent::is_planning();
     let context = Context { cli, environment, parent, is_planning, reporter };
 
     let mut report = Report::new();

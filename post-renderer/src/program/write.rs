@@ -33,7 +33,7 @@ pub(super) fn carry_out(
     // Helm 4 rendered the input, but `belay` cannot see its process, so it cannot tell whether Helm
     // will write. `hand_over` then changes nothing, and gives the user the command instead.
     let is_helm_hidden =
-        run.is_helm_4 && run.context.parent.helm().is_none() && !run.context.is_embedded();
+        run.is_helm_4 && run.context.parent.helm().is_none() && !run.context.parent.embeds_helm();
     if !run.context.is_writing() && !is_helm_hidden {
         return Ok(());
     }

@@ -403,9 +403,10 @@ impl<'a, 'f> Product<'a, 'f> {
 
     fn containers_of(&self, workload: &'a ChartWorkload) -> Vec<&'a LiveContainer> {
         // A workload that follows the same source at the same tag brings all that it follows.
-        let followed = workload.followed();
-        let follows_same_version = !self.differs_in(workload, AnnotationKey::Repo)
-            && followed.iter().any(|container| self.has_same_tag(&container.image));
+        let has_other_source = self.differs_in(workload, AnnotationKey::Repo);
+        let followed = if has_other_source { Vec::new() } else { workload.followed() };
+        let follows_same_version =
+            followed.iter().any(|container| self.has_same_tag(&container.image));
         // Whoever lists a pod's containers has decided about the others.
         let has_list = workload.setting(AnnotationKey::Repo).is_some()
             && workload.setting(AnnotationKey::Container).is_some();
@@ -446,7 +447,12 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     fn is_sibling(&self, image: &str) -> bool {
+        // This runs for every image of the chart and every application. Most images have another
+        // tag, and a search of the text rules them out much faster than parsing does.
+        let mentions_tag = self.image.tag().is_some_and(|tag| image.contains(tag));
+
         self.has_siblings
+            && mentions_tag
             && !self.followed.contains(image)
             && self.containers.first().is_some_and(|first| are_siblings(&first.image, image))
     }

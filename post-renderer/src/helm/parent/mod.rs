@@ -46,6 +46,11 @@ impl Parent {
             Self::Other { .. } | Self::Hidden { .. } => None,
         }
     }
+
+    /// Whether it is a program that embeds Helm, such as OpenTofu's provider.
+    pub fn embeds_helm(&self) -> bool {
+        matches!(self, Self::Other { program } if belay_workload::is_helm(program))
+    }
 }
 
 /// The parent's process ID. It changes when the parent exits.

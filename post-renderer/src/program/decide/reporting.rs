@@ -107,7 +107,7 @@ fn warn_about_options(run: &Run<'_>, report: &mut Report) {
              unless this is a first install, this may be the wrong namespace or cluster"
         );
         // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
-        if context.cli.strict && context.is_embedded() {
+        if context.cli.strict && context.parent.embeds_helm() {
             report.notes.push(warning);
         } else {
             report.warn([warning]);
