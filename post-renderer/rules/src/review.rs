@@ -424,9 +424,12 @@ fn likely_containers(workload: &ChartWorkload) -> Option<String> {
         (!is_named, container.name.is_init)
     })?;
 
+    let likely_image = parse_image(&likely.image);
     let same = workload.containers.iter().filter(|container| {
         container.image == likely.image
-            || application::are_siblings(&container.image, &likely.image)
+            || likely_image
+                .as_ref()
+                .is_some_and(|image| application::are_siblings(image, &container.image))
     });
     Some(same.map(|container| container.name.to_string()).collect::<Vec<_>>().join(","))
 }

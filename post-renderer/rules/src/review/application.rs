@@ -447,26 +447,24 @@ impl<'a, 'f> Product<'a, 'f> {
     }
 
     fn is_sibling(&self, image: &str) -> bool {
-        // This runs for every image of the chart and every application. Most images have another
-        // tag, and a search of the text rules them out much faster than parsing does.
-        let mentions_tag = self.image.tag().is_some_and(|tag| image.contains(tag));
-
-        self.has_siblings
-            && mentions_tag
-            && !self.followed.contains(image)
-            && self.containers.first().is_some_and(|first| are_siblings(&first.image, image))
+        self.has_siblings && !self.followed.contains(image) && are_siblings(&self.image, image)
     }
 }
 
 /// Whether two images are in one registry folder and have the same tag.
-pub(super) fn are_siblings(left: &str, right: &str) -> bool {
-    let Some(left) = parse_image(left) else { return false };
+pub(super) fn are_siblings(left: &ImageRef, right: &str) -> bool {
+    // This runs for every image of the chart and every application. Most images have another tag,
+    // and a search of the text rules them out much faster than parsing does.
+    if left.tag().is_some_and(|tag| !right.contains(tag)) {
+        return false;
+    }
+
     let Some(right) = parse_image(right) else { return false };
     // Docker Hub's official images share the folder `library`, but no publisher.
     left.tag() == right.tag()
         && left.repository().host() == right.repository().host()
-        && folder(&left) == folder(&right)
-        && folder(&left) != "library"
+        && folder(left) == folder(&right)
+        && folder(left) != "library"
 }
 
 /// The path of an image's repository, without its last name.
