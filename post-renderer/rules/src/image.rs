@@ -214,10 +214,8 @@ fn choose(
     }
 
     if owners.other.is_none() {
-        return Choice {
-            decision: ImageDecision::PASS,
-            reason: "owned by nobody but Helm".to_owned(),
-        };
+        let warning = None;
+        return Choice::pass("owned by nobody but Helm", owners.other, warning);
     }
 
     let warning = if !differs {

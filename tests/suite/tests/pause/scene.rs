@@ -10,7 +10,10 @@ use belay_api::{
 };
 use belay_suite::{
     keda::{Change, Kind, MANAGER, Scaling},
-    operator::{Bed, Running, Wiring, World, support::wait_for_target},
+    operator::{
+        Bed, Running, Wiring, World,
+        support::{wait_for_target, wired},
+    },
 };
 use belay_testkit::objects::{ScaledObject, Workload};
 use kube::{Api, api::DynamicObject};
@@ -45,9 +48,7 @@ impl Deref for Scene {
 
 /// Wiring with a short timeout for the proof of a pause.
 pub(crate) fn impatient() -> Wiring {
-    let mut wiring = Wiring::default();
-    wiring.settings.timings.pause_proof_timeout = belay_api::Duration::from_secs(3);
-    wiring
+    wired(|settings| settings.timings.pause_proof_timeout = belay_api::Duration::from_secs(3))
 }
 
 impl Scene {

@@ -6,7 +6,7 @@ use belay_suite::{
     keda::{FULL, MANAGER, SCALE_IN},
     operator::{
         Running, Wiring, migrating,
-        support::{events, wait_for_event},
+        support::{events, wait_for_event, wired},
     },
 };
 use jiff::{SignedDuration, Timestamp};
@@ -155,8 +155,7 @@ async fn the_pauses_of_an_earlier_operator_go_with_their_marks() -> Result<()> {
         let object = if name == "marked" { object.annotation(OLD_MARK, "old") } else { object };
         scene.scaling.apply(&object).await?;
     }
-    let mut wiring = Wiring::default();
-    wiring.settings.pause_marks = vec![OLD_MARK.to_owned()];
+    let mut wiring = wired(|settings| settings.pause_marks = vec![OLD_MARK.to_owned()]);
     let access = migrating(scene.world.cluster, &[OLD_MARK]).await?;
     let config = belay_testkit::cluster::config(&access)?;
     wiring.client = Some(belay_adapters::cluster::build_client(&config, &wiring.clock)?);
