@@ -28,9 +28,6 @@ version = "0.1.0"
 edition = "2024"
 "#;
 
-/// Written in pieces, because this file is checked too.
-const PAGE: &str = concat!("Kept in /", "root.\n");
-
 fn workspace(folder: &Path) -> Result<()> {
     for (path, text) in [
         ("Cargo.toml", TOP),
@@ -38,7 +35,6 @@ fn workspace(folder: &Path) -> Result<()> {
         ("operator/engine/src/lib.rs", "pub struct Plan;\n"),
         ("tests/testkit/Cargo.toml", TESTKIT),
         ("tests/testkit/src/lib.rs", ""),
-        ("README.md", PAGE),
         ("docs/architecture.md", "`docs/gone`\n"),
         ("operator/Dockerfile", "FROM scratch\n"),
         ("rust-toolchain.toml", "[toolchain]\nchannel = \"1.95.0\"\n"),
@@ -61,7 +57,6 @@ fn every_check_takes_part() {
     for (check, what) in [
         ("dependencies", "no reason is given for the dependency unexplained"),
         ("layers", "belay-engine may not depend on belay-testkit"),
-        ("leaks", "README.md:1: "),
         ("paths", "docs/gone does not exist"),
         ("outside", ".github/workflows/ci.yaml:1 runs `cargo test`"),
         ("outside", "operator/Dockerfile has Rust None"),

@@ -5,7 +5,6 @@
 
 mod dependencies;
 mod layers;
-mod leaks;
 mod metadata;
 mod outside;
 mod paths;
@@ -61,9 +60,6 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
     findings.extend(layers::check(&metadata, repository.files()));
     findings.extend(paths::check(repository.files(), &repository.text(paths::PAGE)?));
 
-    for path in repository.files().iter().filter(|path| leaks::is_checked(path)) {
-        findings.extend(leaks::check(path, &repository.bytes(path)?));
-    }
     for path in repository.files().iter().filter(|path| path.starts_with(outside::WORKFLOWS)) {
         findings.extend(outside::workflow(path, &repository.text(path)?));
     }

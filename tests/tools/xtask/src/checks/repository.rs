@@ -45,12 +45,8 @@ impl Repository {
         &self.files
     }
 
-    pub(super) fn bytes(&self, path: &str) -> Result<Vec<u8>> {
-        fs::read(self.root.join(path)).with_context(|| format!("read {path}"))
-    }
-
     pub(super) fn text(&self, path: &str) -> Result<String> {
-        String::from_utf8(self.bytes(path)?).with_context(|| format!("{path} is not UTF-8"))
+        fs::read_to_string(self.root.join(path)).with_context(|| format!("read {path}"))
     }
 
     /// The texts of all files with this extension, by path.
