@@ -17,7 +17,7 @@ use super::{
     findings::{Findings, Stall},
     pause, report,
     saved_settings::{Correction, SavedSettings},
-    target::{NoTarget, Target, releases_of},
+    target_view::{NoTarget, Target, releases_of},
 };
 use crate::{
     annotations::{Adopt, COPIES_LOST, target_name},

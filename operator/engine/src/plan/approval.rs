@@ -10,7 +10,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::target::Target;
+use super::target_view::Target;
 use crate::{
     annotations::annotation,
     approval::{ApprovalState, Approved, Rejected},

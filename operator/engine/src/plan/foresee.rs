@@ -10,7 +10,7 @@ use super::{
     decide,
     findings::{ClosedGate, Findings},
     record,
-    target::{NoTarget, Target},
+    target_view::{NoTarget, Target},
 };
 use crate::{
     history::{first_image, name},

@@ -10,7 +10,7 @@ use crate::{
     hold::HoldRecord,
     hold_log::{LoggedHold, MAX_LOGGED_HOLDS},
     observed::ReleaseLimit,
-    plan::{Step, common::objects::annotate_release, target::Target},
+    plan::{Step, common::objects::annotate_release, target_view::Target},
 };
 
 /// Returns the next write. It ends the entries of holds that are over, or else adds a new hold.

@@ -4,7 +4,7 @@
 
 use super::{
     StageOutcome, Step, common::analysis::Deployer, decide::policy_steps, findings::Findings,
-    migration, retention, rollout::Rollout, source::moved, target::Target,
+    migration, retention, rollout::Rollout, source::moved, target_view::Target,
 };
 use crate::judge::RolloutState;
 

@@ -30,7 +30,7 @@ mod saved_settings;
 mod source;
 mod stateful_set;
 mod step;
-mod target;
+mod target_view;
 mod way_back;
 
 use std::ops::ControlFlow::{Break, Continue};
@@ -50,14 +50,14 @@ pub use self::{
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
     step::{PauseIntent, RecordKind, Step},
-    target::NoTarget,
+    target_view::NoTarget,
 };
 use self::{
     findings::{Findings, Stall},
     output::StageOutcome,
     rollout::Rollout,
     source::rebuild,
-    target::Target,
+    target_view::Target,
 };
 pub use crate::{
     history::analysis_failure,

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target::Target};
+use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target_view::Target};
 use crate::{
     digests::Digests,
     history::{APPLICATION_REVISION, Began, Cause, causes_annotation},

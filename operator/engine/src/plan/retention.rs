@@ -12,7 +12,7 @@ use super::{
     Step, approval,
     common::cleanup::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
     findings::Findings,
-    target::Target,
+    target_view::Target,
 };
 use crate::{
     history::{is_proven, is_same, last_activation, name, tag, version},

@@ -8,7 +8,7 @@ use super::{
     Step,
     findings::{Findings, Stall},
     rollout::Rollout,
-    target::Target,
+    target_view::Target,
 };
 use crate::{
     history::{is_same, is_written_by_other, open_activation},

@@ -11,7 +11,7 @@ use super::{
     Step,
     common::objects::{put_condition, update_release, write_digests},
     findings::Findings,
-    target::Target,
+    target_view::Target,
 };
 use crate::{
     annotations::ContainerName,

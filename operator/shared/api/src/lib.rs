@@ -26,6 +26,8 @@ pub mod release;
 pub mod rollback;
 mod schema;
 pub mod shell;
+// Many editors and ignore files skip a folder that is called `target`.
+#[path = "release_target/mod.rs"]
 pub mod target;
 pub mod values;
 

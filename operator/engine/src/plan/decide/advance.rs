@@ -22,7 +22,7 @@ use crate::{
         group,
         rollout::Rollout,
         source::fixed_tag,
-        target::Target,
+        target_view::Target,
     },
     selection::{Candidate, Obstacle, Selected, Selection},
     time,

@@ -21,7 +21,7 @@ use crate::{
         findings::{Findings, Progress},
         group,
         source::{fixed_tag, registry},
-        target::{Member, Target},
+        target_view::{Member, Target},
     },
 };
 

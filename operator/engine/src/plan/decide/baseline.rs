@@ -26,7 +26,7 @@ use crate::{
         common::objects::update_release,
         findings::{Findings, Progress, Stall},
         new_release::{Origin, create_release},
-        target::{RankedTag, Target},
+        target_view::{RankedTag, Target},
     },
     time,
 };

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::{
     history::{Evidence, created, excuse, from_release_name, last_activation, rollback_name},
-    plan::{common::rollback_status::counts_towards_breaker_until, target::Target},
+    plan::{common::rollback_status::counts_towards_breaker_until, target_view::Target},
 };
 
 /// The breaker is open while at least this many automatic Rollbacks have started in the last 24

@@ -22,7 +22,7 @@ use crate::{
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
         group,
-        target::{Replaced, Target},
+        target_view::{Replaced, Target},
     },
     time,
 };

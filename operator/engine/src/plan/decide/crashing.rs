@@ -12,7 +12,7 @@ use crate::{
         end_time, is_proven, is_system, last_activation, name, named_destination, reason,
         to_release_name, was_crashing,
     },
-    plan::{group, target::Target},
+    plan::{group, target_view::Target},
 };
 
 /// Moves the Releases that were crashing when they were replaced behind the others. It stops at the

@@ -9,7 +9,7 @@
 use jiff::Timestamp;
 
 use crate::{
-    plan::{findings::Findings, group, target::Target},
+    plan::{findings::Findings, group, target_view::Target},
     selection::{Candidate, Selected, Selection},
 };
 

@@ -32,7 +32,7 @@ use crate::{
         },
         findings::{Findings, Stall},
         rollout::Rollout,
-        target::Target,
+        target_view::Target,
     },
     time,
 };

@@ -10,7 +10,7 @@ use crate::{
     plan::{
         findings::{Findings, Progress, Stall},
         rollout::Rollout,
-        target::Target,
+        target_view::Target,
     },
     stored::FOREIGN_ROLLOUT,
     time,

@@ -15,7 +15,7 @@ use crate::{
         previous_release, reason, verdict,
     },
     observed::FieldOwner,
-    plan::target::{Replaced, Target, UNKNOWN_MANAGER},
+    plan::target_view::{Replaced, Target, UNKNOWN_MANAGER},
     time,
     version::Rank,
 };

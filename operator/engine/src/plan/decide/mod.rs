@@ -36,7 +36,7 @@ use super::{
     group,
     rollout::Rollout,
     source::rebuild,
-    target::Target,
+    target_view::Target,
 };
 use crate::history::name;
 

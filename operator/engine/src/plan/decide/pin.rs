@@ -23,7 +23,7 @@ use crate::{
         findings::{Findings, Progress},
         new_release::{Origin, create_release},
         source::{fixed_tag, registry},
-        target::Target,
+        target_view::Target,
     },
     time,
     version::VersionId,

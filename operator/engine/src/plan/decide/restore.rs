@@ -20,7 +20,7 @@ use crate::{
         findings::{Findings, Progress},
         group,
         source::registry,
-        target::{Member, Target},
+        target_view::{Member, Target},
     },
 };
 

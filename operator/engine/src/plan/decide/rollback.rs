@@ -28,7 +28,7 @@ use crate::{
         findings::{Findings, Progress},
         rollout::Rollout,
         source::registry::{Recheck, avoids_gone_images, recheck},
-        target::Target,
+        target_view::Target,
     },
     time,
 };

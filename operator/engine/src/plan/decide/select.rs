@@ -13,7 +13,7 @@ use crate::{
         findings::{Findings, Stall},
         group, migration,
         source::{fixed_tag, passed_over, poll_failure, registry, sightings::Sightings},
-        target::Target,
+        target_view::Target,
     },
     selection::{MissingImage, Selection, SelectionContext, Versions, select},
     time,

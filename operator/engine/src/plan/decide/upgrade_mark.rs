@@ -21,7 +21,7 @@ use crate::{
         Step,
         common::objects::{annotate_release, write_block},
         findings::Findings,
-        target::Target,
+        target_view::Target,
     },
     time,
 };

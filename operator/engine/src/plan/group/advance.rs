@@ -14,7 +14,7 @@ use crate::{
     block::Block,
     history::must_roll_back,
     migration::MigrationOutcome,
-    plan::target::Target,
+    plan::target_view::Target,
     selection::{Candidate, Selection},
     text,
 };

@@ -15,7 +15,7 @@ use crate::{
         common::objects::update_release,
         findings::Findings,
         new_release::{Origin, create_release},
-        target::Target,
+        target_view::Target,
     },
 };
 

@@ -7,7 +7,7 @@ use belay_api::Release;
 
 use crate::{
     migration::{MigrationOutcome, MigrationRecord},
-    plan::target::Target,
+    plan::target_view::Target,
 };
 
 /// The member that must run a migration.

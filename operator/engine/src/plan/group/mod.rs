@@ -25,7 +25,7 @@ pub(super) use self::{
 };
 use super::{
     findings::{Findings, Progress, Stall},
-    target::{Member, Target},
+    target_view::{Member, Target},
 };
 use crate::{history::tag, time};
 

@@ -18,7 +18,7 @@ use crate::{
     plan::{
         Step,
         findings::{Findings, Stall},
-        target::Target,
+        target_view::Target,
     },
     stored,
 };

@@ -18,7 +18,7 @@ use super::{
     Lookup, Precondition, StageOutcome, Step,
     findings::{ClosedGate, Findings, Progress, Stall},
     group,
-    target::Target,
+    target_view::Target,
 };
 use crate::{
     annotations::LiveContainer,

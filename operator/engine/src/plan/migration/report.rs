@@ -13,7 +13,7 @@ use crate::{
     plan::{
         findings::{Findings, Progress, Stall},
         group,
-        target::{Member, Target},
+        target_view::{Member, Target},
     },
 };
 

@@ -24,7 +24,7 @@ use crate::{
     plan::{
         Intent, Lookup, PlannedEvent, Precondition, StageOutcome,
         findings::{Findings, Progress},
-        target::Target,
+        target_view::Target,
     },
     time,
 };

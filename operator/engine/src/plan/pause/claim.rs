@@ -11,7 +11,7 @@ use super::{PauseRequest, fresh_read, request};
 use crate::{
     observed::{ClaimFacts, Observed, RefusalCause, Scaler},
     pause::PauseClaim,
-    plan::{PauseIntent, Precondition, Step, findings::Findings, target::Target},
+    plan::{PauseIntent, Precondition, Step, findings::Findings, target_view::Target},
     settings::Settings,
     time,
 };

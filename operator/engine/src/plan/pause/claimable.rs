@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     observed::{Fact, Scaler, ScalerFacts},
-    plan::{Precondition, target::Target},
+    plan::{Precondition, target_view::Target},
     text,
 };
 

@@ -27,7 +27,7 @@ pub(super) use self::{
     status::{report_overdue, status},
     sync::{drop_unused, sync},
 };
-use super::{findings::Findings, target::Target};
+use super::{findings::Findings, target_view::Target};
 use crate::{
     observed::{Fact, Scaler},
     time,

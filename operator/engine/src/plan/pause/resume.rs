@@ -26,7 +26,7 @@ use crate::{
         Lookup,
         findings::{Findings, Progress},
         rollout::Rollout,
-        target::Target,
+        target_view::Target,
     },
     time,
 };

@@ -10,7 +10,7 @@ use super::{
     claim::{self, PauseWrite},
     note_with_event,
 };
-use crate::plan::{findings::Findings, target::Target};
+use crate::plan::{findings::Findings, target_view::Target};
 
 /// The status's field `pause`. It shows this target's claim, preferably the one on the requested
 /// ScaledObject. If there is none, `keep_stored` keeps the stored field. That is asked for when

@@ -27,7 +27,7 @@ use crate::{
     observed::ClaimFacts,
     plan::{
         Lookup, StageOutcome, Step, findings::Findings, rollout::Rollout, source::rebuild,
-        target::Target,
+        target_view::Target,
     },
     time,
 };

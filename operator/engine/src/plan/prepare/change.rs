@@ -10,7 +10,7 @@ use crate::{
     plan::{
         ApplyReason, IntendedImage, PlannedEvent,
         decide::{Cleared, Reapply},
-        target::Target,
+        target_view::Target,
     },
 };
 

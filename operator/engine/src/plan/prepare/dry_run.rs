@@ -10,7 +10,7 @@ use jiff::SignedDuration;
 use super::{Check, ImageChange, ownership};
 use crate::{
     observed::DryRun,
-    plan::{Intent, Lookup, StageOutcome, findings::Findings, target::Target},
+    plan::{Intent, Lookup, StageOutcome, findings::Findings, target_view::Target},
     time,
 };
 

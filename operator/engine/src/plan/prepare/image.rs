@@ -25,7 +25,7 @@ use crate::{
             passed_over,
             registry::{self, describe_throttling},
         },
-        target::Target,
+        target_view::Target,
     },
     selection::{Candidate, ImageFlaw},
     time,

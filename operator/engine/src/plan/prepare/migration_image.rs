@@ -22,7 +22,7 @@ use crate::{
         findings::{ClosedGate, Findings},
         group, migration,
         source::registry,
-        target::Target,
+        target_view::Target,
     },
     selection::Candidate,
     text,

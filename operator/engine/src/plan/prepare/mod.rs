@@ -12,7 +12,7 @@ mod rollback;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use self::{change::ImageChange, ownership::ApplyObstacle};
-use super::{StageOutcome, Step, decide::Decision, findings::Findings, pause, target::Target};
+use super::{StageOutcome, Step, decide::Decision, findings::Findings, pause, target_view::Target};
 use crate::history::name;
 
 /// A check either ends the stage, or passes a value on to the later checks. So a `?` after a check

@@ -18,7 +18,7 @@ use crate::{
         common::denial,
         findings::{Findings, Progress, Stall, gitops_message},
         pause,
-        target::Target,
+        target_view::Target,
     },
 };
 

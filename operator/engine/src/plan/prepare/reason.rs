@@ -14,7 +14,7 @@ use crate::{
     plan::{
         ApplyReason, Step,
         common::objects::{put_condition, update_release},
-        target::Target,
+        target_view::Target,
     },
 };
 

@@ -32,7 +32,7 @@ use crate::{
         new_release::{Origin, create_release},
         pause,
         source::registry,
-        target::Target,
+        target_view::Target,
     },
     selection::Candidate,
 };

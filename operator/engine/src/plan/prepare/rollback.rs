@@ -12,7 +12,7 @@ use crate::{
         common::rollback_status::{MAX_ATTEMPTS, RollbackEnd},
         findings::Findings,
         source::registry::{Recheck, avoids_gone_images, recheck},
-        target::Target,
+        target_view::Target,
     },
 };
 

@@ -35,7 +35,7 @@ use crate::{
             ReleaseHealth, annotate_release, put_condition, put_health, update_release,
         },
         findings::Findings,
-        target::Target,
+        target_view::Target,
     },
     stored::{
         ACCEPTED, ACCEPTED_REPOSITORY, FIRST_PIN, REPAIR, RESTORE, UNDONE, github_initiator,

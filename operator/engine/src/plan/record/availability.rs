@@ -20,7 +20,7 @@ use crate::{
         common::objects::{put_condition, update_release},
         findings::Findings,
         rollout::{PodHealth, Rollout},
-        target::Target,
+        target_view::Target,
     },
     time,
 };

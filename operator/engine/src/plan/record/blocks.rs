@@ -18,7 +18,7 @@ use crate::{
         Step,
         common::objects::{put_condition, update_release, write_block},
         findings::Findings,
-        target::Target,
+        target_view::Target,
     },
 };
 

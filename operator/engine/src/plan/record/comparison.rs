@@ -27,7 +27,7 @@ use crate::{
         Step,
         common::objects::{annotate_release, put_condition},
         findings::Findings,
-        target::Target,
+        target_view::Target,
     },
     time,
 };

@@ -12,7 +12,8 @@ mod verdict;
 
 pub(super) use self::activation::push_activation;
 use super::{
-    Step, common::analysis::Deployer, findings::Findings, pause, rollout::Rollout, target::Target,
+    Step, common::analysis::Deployer, findings::Findings, pause, rollout::Rollout,
+    target_view::Target,
 };
 use crate::observed::Registries;
 

@@ -8,7 +8,7 @@ use belay_api::{
 use crate::{
     history::{images, is_healthy},
     observed::{Fact, ImageAnswer},
-    plan::{findings::Findings, source::registry, target::Target},
+    plan::{findings::Findings, source::registry, target_view::Target},
 };
 
 /// Adds the note `TagMoved` if somebody has pushed another image to the healthy Release's tag.

@@ -31,7 +31,7 @@ use crate::{
         Step,
         common::objects::{update_release, write_block},
         findings::Findings,
-        target::Target,
+        target_view::Target,
     },
     time,
 };

@@ -28,7 +28,7 @@ use crate::{
         findings::{Findings, Progress},
         pause,
         rollout::Rollout,
-        target::Target,
+        target_view::Target,
     },
     stored::WORKLOAD_PAUSED,
 };

@@ -26,7 +26,7 @@ use crate::{
         StageOutcome,
         findings::{Conclusions, Progress},
         rollout::{PodHealth, Rollout},
-        target::Target,
+        target_view::Target,
     },
     stored::FOREIGN_ROLLOUT,
 };

@@ -11,7 +11,7 @@ use crate::{
         Lookup, SharedLimitDemand, Slot, StageOutcome, Step,
         findings::{Conclusions, Progress},
         rollout::Rollout,
-        target::Target,
+        target_view::Target,
     },
 };
 

@@ -17,7 +17,7 @@ use super::{
     Plan, StageOutcome,
     findings::{Findings, Stall},
     rollout::Rollout,
-    target::Target,
+    target_view::Target,
 };
 use crate::{
     message::Message,

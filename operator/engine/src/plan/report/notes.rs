@@ -15,7 +15,7 @@ use crate::{
         findings::{Conclusions, Findings, Stall},
         group, migration, pause,
         source::{fixed_tag, poll_failure, sightings, withdrawn},
-        target::Target,
+        target_view::Target,
     },
     version::TagTemplate,
 };

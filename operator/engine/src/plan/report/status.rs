@@ -21,7 +21,7 @@ use crate::{
         findings::{Conclusions, ImageRevert, WantedImage},
         pause,
         rollout::Rollout,
-        target::Target,
+        target_view::Target,
     },
     settings::Settings,
     text,

@@ -18,7 +18,7 @@ use crate::{
     observed::ImageAnswer,
     plan::{
         findings::Findings,
-        target::{Member, Target},
+        target_view::{Member, Target},
     },
     selection::{Candidate, Pin, Selection, Versions},
     time,

@@ -12,7 +12,7 @@ use crate::{
     history::{images, is_proven},
     image::ImageRef,
     observed::ImageAnswer,
-    plan::{Step, common::objects::update_release, findings::Findings, target::Target},
+    plan::{Step, common::objects::update_release, findings::Findings, target_view::Target},
 };
 
 /// How often Belay looks for an image that has not been copied yet.

@@ -10,7 +10,7 @@ use crate::{
     annotations::{ContainerName, Source},
     image::ImageRef,
     observed::ImageAnswer,
-    plan::target::Target,
+    plan::target_view::Target,
     selection::ImageFlaw,
     time,
 };

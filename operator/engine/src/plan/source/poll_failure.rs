@@ -7,7 +7,7 @@ use crate::{
     observed::SourceAnswer,
     plan::{
         findings::{Findings, Stall},
-        target::Target,
+        target_view::Target,
     },
     stored::last_read_clause,
     time,

@@ -19,7 +19,7 @@ use crate::{
         findings::Findings,
         group,
         new_release::{Origin, create_release},
-        target::{Member, Rebuild, Target},
+        target_view::{Member, Rebuild, Target},
     },
     selection::{Pin, Versions},
 };

@@ -17,7 +17,7 @@ use super::registry;
 use crate::{
     history::{activations, images, is_first_pin, tag, version},
     observed::{Fact, ImageAnswer},
-    plan::{IntendedImage, Step, approval, findings::Findings, target::Target},
+    plan::{IntendedImage, Step, approval, findings::Findings, target_view::Target},
     selection::{ListedVersion, MAX_ELIGIBLE, Selection, Versions},
     text, time,
 };

@@ -21,7 +21,7 @@ use crate::{
     observed::{ImageAnswer, SourceAnswer},
     plan::{
         findings::{Findings, Stall},
-        target::Target,
+        target_view::Target,
     },
     time,
 };

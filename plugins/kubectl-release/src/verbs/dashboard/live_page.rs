@@ -19,7 +19,7 @@ use super::{
     html::{Moment, render},
     links::TargetId,
     overview::{Overview, OverviewData},
-    target::TargetPage,
+    target_page::TargetPage,
 };
 use crate::{
     Error, ErrorClass,

@@ -12,7 +12,7 @@ mod links;
 mod live_page;
 mod overview;
 mod server;
-mod target;
+mod target_page;
 
 use std::{io, net::Ipv4Addr, sync::Arc};
 

@@ -269,7 +269,7 @@ mod tests {
     use rstest::rstest;
     use serde_json::{Value, json};
 
-    use super::{super::target::tests::options, *};
+    use super::{super::target_page::tests::options, *};
     use crate::read::Object;
 
     fn member(state: &str, gate: Option<&str>) -> ListedTarget {

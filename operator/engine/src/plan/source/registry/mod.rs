@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 pub(crate) use self::recheck::{Recheck, avoids_gone_images, recheck};
 use crate::{
     observed::{Fact, ImageAnswer},
-    plan::{Lookup, findings::Findings, target::Target},
+    plan::{Lookup, findings::Findings, target_view::Target},
     time,
 };
 

@@ -13,7 +13,7 @@ use crate::{
     history::{self, created, is_healthy, is_system, version},
     image::{ImageRef, is_digest},
     observed::{Fact, ImageAnswer},
-    plan::{IntendedImage, target::Target},
+    plan::{IntendedImage, target_view::Target},
     time,
 };
 

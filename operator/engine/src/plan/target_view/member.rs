@@ -17,7 +17,7 @@ use crate::{
     },
     migration::MigrationRecord,
     observed::DryRun,
-    plan::target::{StoredConditions, Target},
+    plan::target_view::{StoredConditions, Target},
 };
 
 /// Another member of the target's group.
