@@ -30,6 +30,7 @@ fn settings() -> Settings {
 
 #[rstest]
 #[case::roll(&ROLL)]
+#[case::rolled_back_by_hand(&ROLLBACK)]
 #[case::exhaustive_stuck_and_rolled_back_with_keda(&KEDA_STUCK)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_main_paths_end_the_same_after_every_crash(
@@ -41,7 +42,6 @@ async fn the_main_paths_end_the_same_after_every_crash(
 #[rstest]
 #[case::first_sight(&FIRST_SIGHT)]
 #[case::stuck_and_rolled_back(&STUCK)]
-#[case::rolled_back_by_hand(&ROLLBACK)]
 #[case::image_not_there_yet(&LATE_IMAGE)]
 #[case::changed_by_a_person_in_mid_rollout(&CHANGED)]
 #[case::rewritten_by_admission(&REWRITTEN)]

@@ -6,7 +6,7 @@ use belay_suite::keda::{FULL, MANAGER, SCALE_IN};
 use crate::scene::{HPA, SCALED, Scene, WEB, is_observed, paused, policy};
 
 #[tokio::test]
-async fn a_pause_of_scale_in_is_in_the_hpa_before_keda_says_so() -> Result<()> {
+async fn needs_keda_a_pause_of_scale_in_is_in_the_hpa_before_keda_says_so() -> Result<()> {
     let scene = Scene::at(35).await?;
     let at = scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;
     let disabled =

@@ -8,12 +8,17 @@ use belay_adapters::{
     registry::HostPolicy,
 };
 use belay_suite::operator::{Bed, Running, Wiring};
-use belay_testkit::receiver::{Receiver, write_secret};
+use belay_testkit::{
+    fate::Fate,
+    kubelet::{Kubelet, Pace},
+    receiver::{Receiver, write_secret},
+    wait,
+};
 use kubectl_release::Exit;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::pipelines::run_plugin;
+use crate::{automation::policy, pipelines::deploy, pipelines::run_plugin};
 
 pub(crate) struct Webhook {
     receiver: Receiver,
@@ -59,99 +64,89 @@ impl Webhook {
     }
 }
 
-mod exhaustive {
-    use belay_testkit::{
-        fate::Fate,
-        kubelet::{Kubelet, Pace},
-        wait,
-    };
+#[tokio::test]
+async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
+    let bed = Bed::new("notify").await?;
+    let webhook = Webhook::start()?;
+    let operator = bed.following(webhook.wiring()?).await?;
+    bed.release("v1.1.0+no-pull").await?;
+    webhook.heard(&bed, "release.failed").await?;
+    webhook.heard(&bed, "release.blocked").await?;
+    let event = webhook.heard(&bed, "rollback.succeeded").await?;
+    assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
+    assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
+    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+    operator.stop().await?;
 
-    use super::*;
-    use crate::{automation::policy, pipelines::deploy};
-
-    #[tokio::test]
-    async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
-        let bed = Bed::new("notify").await?;
-        let webhook = Webhook::start()?;
-        let operator = bed.following(webhook.wiring()?).await?;
-        bed.release("v1.1.0+no-pull").await?;
-        webhook.heard(&bed, "release.failed").await?;
-        webhook.heard(&bed, "release.blocked").await?;
-        let event = webhook.heard(&bed, "rollback.succeeded").await?;
-        assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
-        assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
-        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-        operator.stop().await?;
-
-        let wiring = webhook.wiring()?;
-        let metrics = wiring.metrics.clone();
-        let operator = Running::start(&bed, wiring)?;
-        bed.release("v1.2.0").await?;
-        webhook.heard(&bed, "release.succeeded").await?;
-        bed.annotate("web", "bake", json!("<!channel>")).await?;
-        let event = webhook.heard(&bed, "target.stalled").await?;
-        assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
-        let kinds: Vec<_> =
-            webhook.receiver.events().iter().map(|event| event["type"].clone()).collect();
-        assert_eq!(
-            kinds,
-            [
-                "release.failed",
-                "release.blocked",
-                "rollback.succeeded",
-                "release.succeeded",
-                "target.stalled"
-            ]
-        );
-        for request in webhook.receiver.requests() {
-            assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
-        }
-        assert!(metrics.encode().contains(r#"outcome="dropped"} 0"#), "{}", metrics.encode());
-        operator.stop().await
+    let wiring = webhook.wiring()?;
+    let metrics = wiring.metrics.clone();
+    let operator = Running::start(&bed, wiring)?;
+    bed.release("v1.2.0").await?;
+    webhook.heard(&bed, "release.succeeded").await?;
+    bed.annotate("web", "bake", json!("<!channel>")).await?;
+    let event = webhook.heard(&bed, "target.stalled").await?;
+    assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
+    let kinds: Vec<_> =
+        webhook.receiver.events().iter().map(|event| event["type"].clone()).collect();
+    assert_eq!(
+        kinds,
+        [
+            "release.failed",
+            "release.blocked",
+            "rollback.succeeded",
+            "release.succeeded",
+            "target.stalled"
+        ]
+    );
+    for request in webhook.receiver.requests() {
+        assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
     }
+    assert!(metrics.encode().contains(r#"outcome="dropped"} 0"#), "{}", metrics.encode());
+    operator.stop().await
+}
 
-    #[tokio::test]
-    async fn an_outage_and_a_request_for_approval_are_announced() -> Result<()> {
-        let bed = Bed::new("notifyoutage").await?;
-        let webhook = Webhook::start()?;
-        let node = format!("kubelet-{}", bed.namespace);
-        let kubelet = Kubelet::start(bed.world.cluster, &node, Pace::AtOnce)?;
-        bed.release("v1.0.0").await?;
-        let web = bed.web("1.0.0").on_node(&node).annotation("belay.dev/approval", "all");
-        bed.create(&web, "helm").await?;
-        let operator = Running::start(&bed, webhook.wiring()?)?;
-        bed.wait_for_healthy("web", "v1.0.0").await?;
-        let pod = kubelet.pod("the pod", &bed.namespace, |_| true).await?;
-        kubelet.become_(&pod, Fate::NeverReady);
-        // The operator reports an outage only after a minute.
-        wait::until("an event", 2 * wait::SOON, || async {
-            webhook.receiver.events().pop().ok_or_else(|| "none".to_owned())
-        })
-        .await?;
-        webhook.heard(&bed, "target.unavailable").await?;
-        kubelet.become_(&pod, Fate::Ready);
-        webhook.heard(&bed, "target.available").await?;
-        bed.release("v1.1.0").await?;
-        webhook.heard(&bed, "release.available").await?;
-        operator.stop().await
-    }
+#[tokio::test]
+async fn an_outage_and_a_request_for_approval_are_announced() -> Result<()> {
+    let bed = Bed::new("notifyoutage").await?;
+    let webhook = Webhook::start()?;
+    let node = format!("kubelet-{}", bed.namespace);
+    let kubelet = Kubelet::start(bed.world.cluster, &node, Pace::AtOnce)?;
+    bed.release("v1.0.0").await?;
+    let web = bed.web("1.0.0").on_node(&node).annotation("belay.dev/approval", "all");
+    bed.create(&web, "helm").await?;
+    let operator = Running::start(&bed, webhook.wiring()?)?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    let pod = kubelet.pod("the pod", &bed.namespace, |_| true).await?;
+    kubelet.become_(&pod, Fate::NeverReady);
+    // The operator reports an outage only after a minute.
+    wait::until("an event", 2 * wait::SOON, || async {
+        webhook.receiver.events().pop().ok_or_else(|| "none".to_owned())
+    })
+    .await?;
+    webhook.heard(&bed, "target.unavailable").await?;
+    kubelet.become_(&pod, Fate::Ready);
+    webhook.heard(&bed, "target.available").await?;
+    bed.release("v1.1.0").await?;
+    webhook.heard(&bed, "release.available").await?;
+    operator.stop().await
+}
 
-    #[tokio::test]
-    async fn a_pipelines_deployments_and_its_stuck_policy_are_announced() -> Result<()> {
-        let bed = Bed::new("notifypipeline").await?;
-        let webhook = Webhook::start()?;
-        let operator = Running::start(&bed, webhook.wiring()?)?;
-        deploy(&bed).await?;
-        let trigger = json!({ "conditionType": "Active", "conditionStatus": "True" });
-        // The operator has no Argo CD.
-        let template = json!({ "spec": { "driver": "argocd", "deploymentOptions": { "application": "web" } } });
-        policy(&bed, json!({ "trigger": trigger, "rollbackTemplate": template })).await?;
-        let stalled = webhook.heard(&bed, "target.stalled").await?;
-        assert_eq!([&stalled["from"], &stalled["reason"]], ["v2", "CannotRollBack"]);
-        let events = webhook.receiver.events();
-        let updates = events.iter().filter(|event| event["type"] == "release.succeeded");
-        let updates: Vec<_> = updates.map(|event| json!([event["from"], event["to"]])).collect();
-        assert_eq!(json!(updates), json!([[null, "v1"], ["v1", "v2"]]));
-        operator.stop().await
-    }
+#[tokio::test]
+async fn exhaustive_a_pipelines_deployments_and_its_stuck_policy_are_announced() -> Result<()> {
+    let bed = Bed::new("notifypipeline").await?;
+    let webhook = Webhook::start()?;
+    let operator = Running::start(&bed, webhook.wiring()?)?;
+    deploy(&bed).await?;
+    let trigger = json!({ "conditionType": "Active", "conditionStatus": "True" });
+    // The operator has no Argo CD.
+    let template =
+        json!({ "spec": { "driver": "argocd", "deploymentOptions": { "application": "web" } } });
+    policy(&bed, json!({ "trigger": trigger, "rollbackTemplate": template })).await?;
+    let stalled = webhook.heard(&bed, "target.stalled").await?;
+    assert_eq!([&stalled["from"], &stalled["reason"]], ["v2", "CannotRollBack"]);
+    let events = webhook.receiver.events();
+    let updates = events.iter().filter(|event| event["type"] == "release.succeeded");
+    let updates: Vec<_> = updates.map(|event| json!([event["from"], event["to"]])).collect();
+    assert_eq!(json!(updates), json!([[null, "v1"], ["v1", "v2"]]));
+    operator.stop().await
 }

@@ -70,7 +70,7 @@ async fn from_help(bed: &Bed, shell: &Shell, words: &str) -> Result<Ran> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exhaustive_go_back_freeze_and_see_what_waits() -> Result<()> {
+async fn go_back_freeze_and_see_what_waits() -> Result<()> {
     let bed = Bed::apart("night").await?;
     let registry = format!("http://{}", bed.world.registry.host());
     let operator = install(&bed, json!({ "allowHosts": [registry] })).await?;
