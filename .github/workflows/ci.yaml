@@ -3,19 +3,38 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 permissions:
   contents: read
 jobs:
   ci:
     # It has conda, Go, npm, Chromium and its driver.
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    # A run without the cache takes about an hour on two cores.
+    timeout-minutes: 150
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
+    # The servers, and the dependencies that .ci/run has compiled.
+    - uses: actions/cache@v5
+      with:
+        path: |
+          ~/.cargo/registry
+          ~/.cache/belay/components
+          ~/.cache/belay/target
+        key: ci-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/fetch/Cargo.*', 'tests/components/**') }}
     # The group `pod` and Chromium's sandbox need user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     # Building KEDA needs 12 GiB, which are free only before the tests are compiled.
     - run: cargo xtask components --group keda
     - run: cargo xtask ci
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    # Builds both command-line tools as the installation guide does, and runs them on example files.
+    - run: cargo xtask dist --install --smoke-test

@@ -9,6 +9,10 @@ env:
   URL: ${{ github.server_url }}/${{ github.repository }}
 defaults: {run: {shell: bash}}
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yaml
+  all-groups:
+    uses: ./.github/workflows/nightly.yaml
   archives:
     strategy:
       matrix:
@@ -30,7 +34,7 @@ jobs:
         path: target/dist/*-${{ matrix.platform }}.*
         if-no-files-found: error
   release:
-    needs: archives
+    needs: [ci, all-groups, archives]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
@@ -51,11 +55,8 @@ jobs:
       env:
         BELAY_REGISTRY_USERNAME: ${{ github.actor }}
         BELAY_REGISTRY_PASSWORD: ${{ github.token }}
-    - uses: softprops/action-gh-release@v3
-      with:
-        fail_on_unmatched_files: true
-        files: |
-          target/dist/*gz
-          target/dist/*.tar
-          target/dist/release.yaml
-          target/dist/SHA256SUMS
+    # GitHub's own program publishes the files, so that no third party's action gets the token.
+    - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." ./*gz ./*.tar release.yaml SHA256SUMS
+      working-directory: target/dist
+      env:
+        GH_TOKEN: ${{ github.token }}

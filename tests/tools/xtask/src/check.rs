@@ -22,7 +22,7 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     }
     ensure!(findings.is_empty(), "{} findings", findings.len());
 
-    // cargo-deny's fourth check, of advisories, is left out because it needs the network.
+    // cargo-deny's fourth check, of advisories, is a task of its own because it needs the network.
     let deny =
         "--workspace --locked check -D unmatched-skip -D unnecessary-skip bans licenses sources";
     lint(cargo, Binary::CargoDeny, deny, &[])?;
@@ -43,6 +43,15 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
 
     generate::run(cargo, generate::Mode::Check)?;
     println!("static checks passed");
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Looks up the dependencies in RustSec's database of advisories, which cargo-deny downloads.
+pub(crate) fn advisories(cargo: &Cargo) -> Result<ExitCode> {
+    for manifest in ["Cargo.toml", "tests/fetch/Cargo.toml"] {
+        let options = format!("--manifest-path={manifest} --workspace --locked check advisories");
+        lint(cargo, Binary::CargoDeny, &options, &[])?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -44,6 +44,8 @@ enum Task {
     Ci,
     /// Static checks alone: format, lints, dependencies, generated files, links.
     Check,
+    /// Checks the dependencies for security advisories. Needs the network.
+    Advisories,
     /// Type-checks the command-line programs for macOS and Windows, and lints the workflows.
     Cross,
     /// The archiver of `cross`.
@@ -163,6 +165,7 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::Test(selection) => test::run(&cargo, &selection),
         Task::Ci => cargo::hand_over(cargo.child(root.join(".ci/run"))),
         Task::Check => check::run(&cargo),
+        Task::Advisories => check::advisories(&cargo),
         Task::Cross => cross::run(&cargo),
         Task::EmptyArchive { arguments } => cross::empty_archive(&arguments),
         Task::Model { new_seeds } => {

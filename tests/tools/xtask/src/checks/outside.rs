@@ -5,8 +5,8 @@ use super::Finding;
 
 const CHECK: &str = "outside";
 
-/// The prefix of every allowed workflow command.
-const TASK: &str = "cargo xtask ";
+/// How an allowed command starts. Publishing a release is the only task that needs GitHub.
+const TASKS: [&str; 2] = ["cargo xtask ", "gh release create "];
 
 /// The one exception: Ubuntu forbids the user namespaces that the groups `pod` and `packages` need.
 const ALLOW_NAMESPACES: &str = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
@@ -19,7 +19,8 @@ pub(super) fn workflow(path: &str, text: &str) -> Vec<Finding> {
     for (number, line) in (1..).zip(text.lines()) {
         let line = line.trim_start().trim_start_matches("- ");
         let Some(command) = line.strip_prefix("run:").map(str::trim) else { continue };
-        let is_task = command.starts_with(TASK) && !command.contains([';', '&', '|']);
+        let is_task = TASKS.iter().any(|task| command.starts_with(task))
+            && !command.contains([';', '&', '|']);
         if !is_task && command != ALLOW_NAMESPACES {
             let problem = format!("{path}:{number} runs `{command}`");
             findings.push(Finding::new(
@@ -67,6 +68,7 @@ mod tests {
     #[rstest]
     #[case("    - run: cargo xtask ci", 0)]
     #[case("      run: cargo xtask test --group units", 0)]
+    #[case("    - run: gh release create v1.0.0", 0)]
     #[case("    - run: cargo test", 1)]
     #[case("    - run: cargo xtask ci && curl example.com", 1)]
     #[case("    - run: |", 1)]
