@@ -15,8 +15,9 @@ pub(crate) const PROGRAMS_VARIABLE: &str = "BELAY_PROGRAMS";
 
 const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
-/// The chart's default image.
-const LOCAL_REPOSITORY: &str = "localhost/belay-operator";
+/// The advice for a machine that cannot build the operator. It is printed before the long build.
+const NEEDS_LINUX: &str = "only Linux can build the operator's image. To build it in a container, \
+     follow the section \"On a Mac\" in docs/guide/install.md";
 
 /// What to pack, and where to.
 #[derive(Debug, clap::Args)]
@@ -58,9 +59,8 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
         );
     }
     if !cfg!(target_os = "linux") {
-        let repository = options.push.as_deref().unwrap_or(LOCAL_REPOSITORY);
-        ensure!(options.push.is_none(), "cannot push: {}", without_image(repository));
-        eprintln!("note: {}", without_image(repository));
+        ensure!(options.push.is_none(), "cannot push: {NEEDS_LINUX}");
+        eprintln!("note: {NEEDS_LINUX}");
     }
 
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
@@ -107,16 +107,6 @@ fn install_folder() -> Result<PathBuf> {
             format!("cannot install into {}; leave out --install", folder.display())
         })?;
     Ok(folder)
-}
-
-/// The advice for a machine that cannot build the operator. It is printed before the long build.
-fn without_image(repository: &str) -> String {
-    format!(
-        "only Linux can build the operator's image without a container engine. To build it under \
-         the name that the chart expects, run: docker build --file operator/Dockerfile --tag \
-         {repository}:{} .",
-        env!("CARGO_PKG_VERSION")
-    )
 }
 
 /// The folder of the released programs: the given one, or else that of a build.
@@ -190,9 +180,17 @@ mod tests {
     #[test]
     fn the_docker_command_gives_the_name_that_the_chart_expects() {
         let values = include_str!("../../../../charts/belay/values.yaml");
-        assert!(values.contains(&format!("repository: {LOCAL_REPOSITORY}\n")));
-        let name = format!("--tag {LOCAL_REPOSITORY}:{} .", &TAG[1..]);
-        assert!(without_image(LOCAL_REPOSITORY).ends_with(&name));
+        assert!(values.contains("repository: localhost/belay-operator\n"));
+        let name = format!("--tag localhost/belay-operator:{} .", &TAG[1..]);
         assert!(include_str!("../../../../operator/Dockerfile").contains(&name));
+    }
+
+    #[test]
+    fn the_recipe_for_a_mac_uses_the_pinned_toolchain() {
+        let toolchain = include_str!("../../../../rust-toolchain.toml");
+        let channel = toolchain.split('"').nth(1).unwrap();
+        let guide = include_str!("../../../../docs/guide/install.md");
+        let (_, recipe) = guide.split_once("## On a Mac\n").unwrap();
+        assert!(recipe.contains(&format!("rust:{channel}-bookworm")));
     }
 }
