@@ -1,71 +1,18 @@
-//! State that an earlier version stored, and state restored from a backup.
+//! State that is restored from a backup, and the stored causes of runs.
 
 use std::{mem::take, sync::Arc};
 
-use belay_api::{Release, ReleaseTarget, rollback::InitiatorType, target::Gate};
+use belay_api::{Release, rollback::InitiatorType, target::Gate};
 use belay_engine::{
-    Timestamp,
     history::{Began, Cause, activations},
-    observed::{Fact, SourceAnswer, TargetRecord, WorkloadFacts},
+    observed::Fact,
 };
 use rstest::rstest;
-use serde_json::{Value, from_value};
 
 use crate::{
     act::applies,
     case::{Case, DAY, HOUR, at, held_by, image, name_of},
 };
-
-#[rstest]
-fn objects_of_the_first_version_keep_history_blocks_and_holds(
-    #[values(0, 1, 2, 3, 4)] number: usize,
-) {
-    let text = include_str!("stored-0.1.0.json").replace("{REGISTRY}", "registry.example");
-    // An upgrade rewords these two messages, and writes nothing else.
-    let text = text.replace("left for", "rolled back to");
-    let text = text.replace("no forward moves", "updates are held");
-    let stored: Value = serde_json::from_str(&text).unwrap();
-    let mut case = Case::bare("any");
-    case.now = from_value::<Timestamp>(stored["saved"].clone()).unwrap().as_second();
-    *case.workload() = WorkloadFacts::from_object(
-        &from_value(stored["deployments"][number].clone()).unwrap(),
-        "belay.dev/release",
-    );
-    *case.releases() = from_value(stored["releases"].clone()).unwrap();
-    *case.rollbacks() = from_value(stored["rollbacks"].clone()).unwrap();
-    let status = from_value::<ReleaseTarget>(stored["releasetargets"][number].clone())
-        .unwrap()
-        .status
-        .unwrap();
-    case.settings.instance = status.instance.clone().unwrap();
-    case.observed.target = Fact::known(
-        Some(TargetRecord { uid: String::new(), status: status.clone(), sightings: None }),
-        at(case.now),
-    );
-    for release in stored["github"][&case.workload().annotations["belay.dev/repo"]]
-        .as_array()
-        .unwrap()
-        .iter()
-        .rev()
-    {
-        case.publish(release["tag_name"].as_str().unwrap());
-    }
-    let active =
-        case.releases().iter().find(|release| release.metadata.name == status.active).cloned();
-    let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
-        &mut case.observed.source
-    else {
-        panic!()
-    };
-    *repository_id = active.unwrap().status.as_ref().unwrap().repository_id;
-
-    assert_eq!(case.work(DAY), []);
-    let now = case.status();
-    assert_eq!(
-        (&now.active, &now.blocked, &now.hold, &now.conditions),
-        (&status.active, &status.blocked, &status.hold, &status.conditions)
-    );
-}
 
 /// The causes of the runs of a Release.
 fn causes(case: &mut Case, tag: &str) -> Vec<(Began, Option<String>)> {

@@ -42,6 +42,7 @@ mod rollback;
 mod rollback_end;
 mod sightings;
 mod source;
+mod stored;
 mod undo;
 mod unfollowed;
 mod versions;

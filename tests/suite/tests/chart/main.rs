@@ -14,6 +14,7 @@ mod kinds;
 mod migrations;
 mod needs_alerts;
 mod needs_keda;
+mod needs_upgrade;
 mod notifications;
 mod one_file;
 mod people;

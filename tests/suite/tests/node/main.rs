@@ -8,7 +8,7 @@ mod approval;
 mod cleanup;
 mod evidence;
 mod images;
-mod upgrade;
+mod new_image;
 
 use std::{fmt::Write as _, fs, path::PathBuf};
 
@@ -164,13 +164,13 @@ async fn a_crash_loop_without_a_probe_is_never_ready() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_upgrade_to_another_build_continues_the_bake() -> Result<()> {
-    real_node::isolated("an_upgrade_to_another_build_continues_the_bake", async |node| {
+async fn a_new_image_replaces_the_operator_during_a_bake() -> Result<()> {
+    real_node::isolated("a_new_image_replaces_the_operator_during_a_bake", async |node| {
         let images = Images::new(node).await?;
-        let repositories = [app::repository(upgrade::NAME)];
-        let earlier = upgrade::earlier_build(node)?;
+        let repositories = [app::repository(new_image::NAME)];
+        let earlier = new_image::with_another_commit(node)?;
         let namespace = install_build(node, &images, earlier, &repositories, &[]).await?;
-        upgrade::play(node, &images, &namespace).await
+        new_image::play(node, &images, &namespace).await
     })
     .await
 }

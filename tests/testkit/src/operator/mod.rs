@@ -76,6 +76,7 @@ pub struct Installation {
     values: Value,
     helm: Binary,
     release: String,
+    chart: PathBuf,
     program: Option<PathBuf>,
     kubeconfig: Option<PathBuf>,
     wait: bool,
@@ -92,6 +93,7 @@ impl Installation {
             values,
             helm: Binary::Helm4,
             release: "belay".to_owned(),
+            chart: chart(),
             program: None,
             kubeconfig: None,
             wait: true,
@@ -106,6 +108,12 @@ impl Installation {
     #[must_use]
     pub fn release(self, name: &str) -> Self {
         Self { release: name.to_owned(), ..self }
+    }
+
+    /// Overrides the chart of this work tree.
+    #[must_use]
+    pub fn chart(self, chart: &Path) -> Self {
+        Self { chart: chart.to_owned(), ..self }
     }
 
     /// Overrides the operator binary that was built with the test.
@@ -239,7 +247,7 @@ impl<'c> HostedOperator<'c> {
             None => self.cluster.tool(helm)?,
         };
 
-        let tool = tool.args(["install", &self.installation.release]).arg(chart());
+        let tool = tool.args(["install", &self.installation.release]).arg(&self.installation.chart);
         let tool = tool.args(["--namespace", &self.namespace, "--values"]).arg(values);
         if !self.installation.wait {
             return Ok(tool);

@@ -43,6 +43,8 @@ pub(crate) enum Group {
     /// The chart's operator and real pods on a real kubelet. Needs root, cgroups v1 and Debian's
     /// apt.
     Node,
+    /// An upgrade from the last release, which it compiles. Needs a clone with its history.
+    Upgrade,
     /// The demo, with and without KEDA and Argo Rollouts. Needs Go.
     Demo,
     /// The guide's recipes for helmfile, kustomize and OpenTofu. Needs a package manager for
@@ -83,9 +85,12 @@ impl Group {
     pub(super) fn deadline(self) -> Duration {
         match self {
             // These compile, or play long tables.
-            Self::Packages | Self::Cross | Self::Fetch | Self::Node | Self::Exhaustive => {
-                Duration::from_hours(3)
-            }
+            Self::Packages
+            | Self::Cross
+            | Self::Fetch
+            | Self::Node
+            | Self::Upgrade
+            | Self::Exhaustive => Duration::from_hours(3),
             _ => Duration::from_mins(40),
         }
     }

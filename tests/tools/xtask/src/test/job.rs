@@ -81,9 +81,9 @@ impl Job {
         if group == Group::Packages {
             let given = std::env::var_os(PROGRAMS_VARIABLE).map(PathBuf::from);
             command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given, Profile::Release)?);
-        } else {
-            // Only `cargo install` contacts a public host, and a debug build is slow to load the
-            // system's CAs.
+        } else if group != Group::Upgrade {
+            // Only the tests that run cargo contact a public host, and a debug build is slow to
+            // load the system's CAs.
             command
                 .env("SSL_CERT_FILE", cargo.root().join("tests/tools/xtask/no-authority.pem"))
                 .env_remove("SSL_CERT_DIR");

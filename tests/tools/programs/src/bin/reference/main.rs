@@ -90,4 +90,6 @@ fn operator() -> Result<String> {
 }
 
 #[cfg(test)]
+mod released_names;
+#[cfg(test)]
 mod tests;

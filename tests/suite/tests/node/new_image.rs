@@ -1,4 +1,7 @@
-//! An upgrade of Belay itself, between two builds of one version, while a release bakes.
+//! The operator's pod gets a new image of the same version, while a release bakes.
+//!
+//! Both images have today's operator, and differ only in the commit that it reports. The group
+//! `upgrade` tests an upgrade from earlier code.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::PathBuf, process::Command};
 
@@ -25,7 +28,7 @@ fn commit() -> Result<String> {
 }
 
 /// A copy of that operator with another commit. Compiling a second one would take minutes.
-pub(crate) fn earlier_build(node: &RealNode) -> Result<PathBuf> {
+pub(crate) fn with_another_commit(node: &RealNode) -> Result<PathBuf> {
     let mut bytes = fs::read(beside_test("belay-operator")?)?;
     let places: Vec<_> = memchr::memmem::find_iter(&bytes, &commit()?).collect();
     for place in places {
