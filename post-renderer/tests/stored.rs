@@ -7,6 +7,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use belay_connect::{file::parse_objects, helm_record};
+use belay_ownership::FieldPath;
 use belay_render_rules::{
     history::{ChartChange, History},
     record::Record,
@@ -19,7 +20,6 @@ const FIELD_COMMENTS: &str = include_str!("../../tests/compatibility/helm/58a691
 const IMAGE_COMMENTS: &str = include_str!("../../tests/compatibility/helm/2d0a3fd.json");
 const MARKED: &str = include_str!("../../tests/compatibility/helm/528336a.json");
 
-const IMAGE: &str = r#".spec.template.spec.containers[name="app"].image"#;
 const LEVEL: &str = r#".spec.template.spec.containers[name="app"].env[name="LEVEL"].value"#;
 
 // The places of the objects in a sample.
@@ -52,10 +52,11 @@ fn a_record_still_tells_what_the_chart_rendered(
 ) {
     let history = history(record(sample, place));
     let web = history.current_objects().next().unwrap();
-    let image = IMAGE.parse().unwrap();
+    let image = FieldPath::image("containers", "app");
+    let level = web.chart_values().keys().find(|path| path.to_string() == LEVEL).unwrap();
 
     assert_eq!(web.chart_values().len(), comments);
-    assert!(web.has_rendered(&LEVEL.parse().unwrap(), &"info".into()));
+    assert!(web.has_rendered(level, &"info".into()));
     assert_eq!(web.change_of(&image, "registry.example/web:1.0.0"), ChartChange::No);
     assert_ne!(web.change_of(&image, "registry.example/web:2.0.0"), ChartChange::No);
 }
@@ -72,7 +73,8 @@ fn a_record_without_comments_tells_that_the_image_is_unchanged(
     let history = history(record);
     let web = history.current_objects().next().unwrap();
 
-    let change = web.change_of(&IMAGE.parse().unwrap(), "registry.example/web:1.0.0");
+    let change =
+        web.change_of(&FieldPath::image("containers", "app"), "registry.example/web:1.0.0");
     assert_eq!(change, ChartChange::No);
 }
 
