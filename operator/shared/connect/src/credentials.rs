@@ -12,11 +12,11 @@ use secrecy::ExposeSecret as _;
 use serde_json::Value;
 use tower::BoxError;
 
-use crate::plugin::CredentialPlugin;
+use crate::plugin::{self, PluginLogin};
 
 /// Rewrites `login` so that kube authenticates as client-go would. Runs the credential plugin, if
 /// it is needed.
-pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<CredentialPlugin>, BoxError> {
+pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<PluginLogin>, BoxError> {
     prepare_token(login)?;
 
     let Some(exec) = login.exec.take() else { return Ok(None) };
@@ -26,7 +26,7 @@ pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<CredentialPlugin>, 
         return Ok(None);
     }
 
-    Ok(Some(CredentialPlugin::start(exec, login)?))
+    Ok(Some(plugin::log_in(&exec, login)?))
 }
 
 fn has_credential(login: &AuthInfo) -> bool {

@@ -21,6 +21,7 @@ mod plugin;
 mod pod;
 mod proxy;
 pub mod redact;
+mod renewal;
 mod retry;
 mod route;
 mod transport;

@@ -7,28 +7,22 @@ use std::{
     env, io,
     path::{Path, PathBuf},
     process::{Command, ExitStatus, Stdio},
-    sync::Arc,
 };
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use http::{HeaderValue, Request, header::AUTHORIZATION};
+use http::HeaderValue;
 use jiff::Timestamp;
-use kube::{
-    client::Body,
-    config::{AuthInfo, ExecConfig, ExecInteractiveMode},
-};
+use kube::config::{AuthInfo, ExecConfig, ExecInteractiveMode};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
 use tower::BoxError;
 
 use crate::{Environment, nonempty, read_environment, redact::one_line, variable};
 
-/// A credential plugin and its latest credential.
-#[derive(Clone)]
-pub(crate) struct CredentialPlugin {
-    exec: Arc<ExecConfig>,
-    credential: Arc<Mutex<Credential>>,
+/// What is known about the credential that a plugin has given.
+#[derive(Clone, Copy)]
+pub(crate) struct PluginLogin {
+    pub(crate) expiry: Option<Timestamp>,
 }
 
 /// The `status` of an ExecCredential.
@@ -39,15 +33,6 @@ struct Credential {
     client_certificate_data: Option<String>,
     client_key_data: Option<String>,
     expiration_timestamp: Option<Timestamp>,
-}
-
-impl Credential {
-    /// Only a token is renewed. A certificate goes into the client's configuration once, so running
-    /// the plugin again could not replace it.
-    fn has_expired_token(&self) -> bool {
-        self.token.is_some()
-            && self.expiration_timestamp.is_some_and(|expiry| expiry <= Timestamp::now())
-    }
 }
 
 /// Why a plugin gave no credential. A variant may quote the plugin's standard error, but not its
@@ -66,39 +51,23 @@ enum PluginError {
     InvalidToken,
 }
 
-impl CredentialPlugin {
-    /// Runs the plugin, and stores its client certificate in `login` if it returns one.
-    pub(crate) fn start(exec: ExecConfig, login: &mut AuthInfo) -> Result<Self, BoxError> {
-        let credential = run(&exec)?;
-        if let Some(certificate) = &credential.client_certificate_data
-            && let Some(key) = &credential.client_key_data
-            && !key.is_empty()
-        {
-            login.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
-            login.client_key_data = Some(BASE64_STANDARD.encode(key).into());
-        }
-
-        Ok(Self { exec: Arc::new(exec), credential: Arc::new(Mutex::new(credential)) })
+/// Runs the plugin, and stores its token or its client certificate in `login`.
+pub(crate) fn log_in(exec: &ExecConfig, login: &mut AuthInfo) -> Result<PluginLogin, BoxError> {
+    let credential = run(exec)?;
+    if let Some(certificate) = &credential.client_certificate_data
+        && let Some(key) = &credential.client_key_data
+        && !key.is_empty()
+    {
+        login.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
+        login.client_key_data = Some(BASE64_STANDARD.encode(key).into());
     }
 
-    /// Adds the token to a request. Runs the plugin again only if the token has expired.
-    pub(crate) async fn authorize(
-        self,
-        mut request: Request<Body>,
-    ) -> Result<Request<Body>, BoxError> {
-        let mut credential = self.credential.lock().await;
-        if credential.has_expired_token() {
-            *credential = tokio::task::spawn_blocking(move || run(&self.exec)).await??;
-        }
-
-        if let Some(token) = nonempty(credential.token.as_ref()) {
-            let mut value = HeaderValue::try_from(format!("Bearer {token}"))
-                .map_err(|_| PluginError::InvalidToken)?;
-            value.set_sensitive(true);
-            request.headers_mut().insert(AUTHORIZATION, value);
-        }
-        Ok(request)
+    if let Some(token) = nonempty(credential.token.as_ref()) {
+        // kube would panic on such a token.
+        HeaderValue::from_str(token).map_err(|_| PluginError::InvalidToken)?;
+        login.token = Some(token.to_owned().into());
     }
+    Ok(PluginLogin { expiry: credential.expiration_timestamp })
 }
 
 fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
@@ -195,32 +164,18 @@ mod tests {
     }
 
     #[rstest::rstest]
-    #[case::token(json!({ "token": "t", "expirationTimestamp": "2999-01-01T00:00:00Z" }), 1)]
-    #[case::expired(json!({ "token": "t", "expirationTimestamp": "2001-01-01T00:00:00Z" }), 2)]
-    #[case::certificate(json!({ "clientCertificateData": "c", "clientKeyData": "k" }), 1)]
-    #[tokio::test]
-    async fn plugin_runs_again_only_after_its_token_expires(
-        #[case] status: Value,
-        #[case] runs: usize,
-    ) {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let args = json!([
-            "-c",
-            r#"echo >>"$0"; echo "$1""#,
-            log.path(),
-            json!({ "status": status }).to_string()
-        ]);
-        let mut login =
-            AuthInfo::deserialize(json!({ "exec": { "command": "sh", "args": args } })).unwrap();
+    #[case::token(json!({ "token": "t", "expirationTimestamp": "2999-01-01T00:00:00Z" }))]
+    #[case::certificate(json!({ "clientCertificateData": "c", "clientKeyData": "k" }))]
+    fn a_plugin_gives_a_token_or_a_certificate(#[case] status: Value) {
+        let exec = json!({ "command": "echo", "args": [json!({ "status": status }).to_string()] });
+        let mut login = AuthInfo::deserialize(json!({ "exec": exec })).unwrap();
 
-        let plugin = crate::credentials::prepare(&mut login).unwrap().unwrap();
-        let request = plugin.authorize(Request::new(Body::empty())).await.unwrap();
+        let given = crate::credentials::prepare(&mut login).unwrap().unwrap();
 
         let has_token = status["token"].is_string();
-        let header = request.headers().get(AUTHORIZATION);
-        assert_eq!(header.is_some_and(|value| value == "Bearer t"), has_token);
+        assert_eq!(login.token.is_some(), has_token);
         assert_eq!(login.client_key_data.is_none(), has_token);
+        assert_eq!(json!(given.expiry), status["expirationTimestamp"]);
         assert!(login.exec.is_none());
-        assert_eq!(std::fs::read(&log).unwrap().len(), runs);
     }
 }

@@ -39,7 +39,7 @@ pub fn one_line(text: &str) -> String {
 }
 
 /// Removes the user and password from a URL, even a malformed one.
-pub(crate) fn without_user(url: &str) -> String {
+pub fn without_user(url: &str) -> String {
     let Some((_, host)) = url.rsplit_once('@') else { return url.to_owned() };
 
     match url.split_once("://") {

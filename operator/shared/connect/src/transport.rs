@@ -7,6 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use http::{HeaderValue, Request, header};
+use hyper::body::Incoming;
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::{
@@ -18,9 +19,14 @@ use kube::{
     client::{Body, ConfigExt as _},
 };
 use rustls::{ClientConfig, pki_types::ServerName};
-use tower::{BoxError, ServiceBuilder, filter::AsyncFilterLayer, util::BoxCloneService};
+use tower::{BoxError, ServiceBuilder, util::BoxCloneService};
 
-use crate::{CertificateVerifier, Proxy, credentials, retry::Retries, route::Route};
+use crate::{
+    CertificateVerifier, Proxy, credentials,
+    renewal::{self, Session},
+    retry::Retries,
+    route::Route,
+};
 
 /// How long a connection may be silent before a keep-alive checks whether it is dead.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
@@ -34,8 +40,7 @@ const KEEP_ALIVE_RETRY: Duration = Duration::from_secs(5);
 const MAX_IDLE: Duration = Duration::from_secs(10);
 
 /// Sends requests whose URI is only a path. Does not follow redirects.
-pub type Transport =
-    BoxCloneService<Request<Body>, http::Response<hyper::body::Incoming>, BoxError>;
+pub type Transport<B = Incoming> = BoxCloneService<Request<Body>, http::Response<B>, BoxError>;
 
 pub struct TransportOptions<'a> {
     /// The User-Agent, which appears in audit logs.
@@ -58,8 +63,26 @@ pub fn build_transport(
     options: TransportOptions<'_>,
 ) -> Result<Transport, BoxError> {
     let TransportOptions { agent, proxy, retry_for, uses_http2 } = options;
-    let mut config = config.clone();
-    let plugin = credentials::prepare(&mut config.auth_info)?;
+    let config = config.clone();
+    let agent = agent.to_owned();
+    let connect = move || {
+        let proxy = proxy.clone();
+        log_in(config.clone(), TransportOptions { agent: &agent, proxy, retry_for, uses_http2 })
+    };
+
+    let session = connect()?;
+    if session.login.is_none() {
+        return Ok(session.transport);
+    }
+    Ok(renewal::keep_logged_in(session, connect, retry_for))
+}
+
+fn log_in(
+    mut config: Config,
+    options: TransportOptions<'_>,
+) -> Result<Session<Incoming>, BoxError> {
+    let TransportOptions { agent, proxy, retry_for, uses_http2 } = options;
+    let login = credentials::prepare(&mut config.auth_info)?;
     let connector = build_connector(&config, proxy, uses_http2)?;
 
     let mut builder = HyperClient::builder(TokioExecutor::new());
@@ -70,17 +93,14 @@ pub fn build_transport(
     let client: HyperClient<_, Body> = builder.build(connector);
 
     config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
-    let plugin_layer = plugin
-        .map(|plugin| AsyncFilterLayer::new(move |request| plugin.clone().authorize(request)));
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
-        .option_layer(plugin_layer)
         .layer(config.extra_headers_layer()?)
         .retry(Retries::within(retry_for))
         .map_err(BoxError::from)
         .service(client);
-    Ok(BoxCloneService::new(service))
+    Ok(Session { transport: BoxCloneService::new(service), login })
 }
 
 /// Stacks the layers of a connection: TCP, the proxy, TLS and the timeouts.
