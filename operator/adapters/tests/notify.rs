@@ -14,7 +14,7 @@ use belay_adapters::{
     notify::{DeliveryOutcome, Notifier, NotifierSettings, Timing},
     registry::{DnsLookup, HostPolicy},
 };
-use belay_engine::notification::{Event, EventKind, Format, Subscription};
+use belay_engine::notification::{Event, EventKind, Format, Situation, Subscription};
 use belay_testkit::{
     cluster::pki::Authority,
     proxy::{EgressProxy, LOGIN},
@@ -56,6 +56,7 @@ fn event(target: &str) -> Event {
         advice: None,
         next: "kubectl release status".to_owned(),
         release_notes: None,
+        situation: Situation::default(),
     }
 }
 

@@ -4,8 +4,8 @@
 //! Its pods would then never start, so Belay asks the registry before it applies the image.
 
 use std::{
-    collections::{BTreeSet, HashMap},
-    sync::{Arc, Mutex, PoisonError},
+    collections::{BTreeSet, HashMap, HashSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use belay_adapters::{
@@ -49,6 +49,8 @@ pub(crate) struct ImageChecker {
     pub(crate) allow: AllowRules,
     /// One lock for each registry, which [`ImageChecker::digest_check_lock`] hands out.
     pub(crate) digest_locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
+    /// Those whose pull secrets the API server has refused at the last read.
+    pub(crate) denied_identities: Mutex<HashSet<PullIdentity>>,
 }
 
 /// The inputs of one image check.
@@ -149,8 +151,13 @@ impl ImageChecker {
         let PullIdentity { namespace, pull_secrets, service_account } = identity;
         let pod = if self.config.read_pull_secrets {
             let keyring =
-                read_keyring(&self.client, namespace, pull_secrets, service_account).await?;
-            keyring.lookup(contacted)
+                read_keyring(&self.client, namespace, pull_secrets, service_account).await;
+            if matches!(keyring, Err(SecretsError::Denied { .. })) {
+                self.denied_identities().insert(identity.clone());
+            } else {
+                self.denied_identities().remove(identity);
+            }
+            keyring?.lookup(contacted)
         } else {
             Vec::new()
         };
@@ -158,6 +165,14 @@ impl ImageChecker {
             pod,
             may_use_operator_credentials: self.allow.shares_credentials(namespace, contacted),
         })
+    }
+
+    fn denied_identities(&self) -> MutexGuard<'_, HashSet<PullIdentity>> {
+        self.denied_identities.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn is_denied_pull_secrets(&self, workload: &Workload) -> bool {
+        self.denied_identities().contains(&PullIdentity::from_workload(workload))
     }
 
     async fn query_registry(&self, check: &ImageCheck) -> Result<ImageAnswer, CheckError> {

@@ -20,9 +20,6 @@ use crate::{
 /// Size limit of the annotation.
 const MAX_LENGTH: usize = 4096;
 
-/// Tells users why a temporary block has no end. See [`Block::needs_person`].
-pub const NEEDS_PERSON: &str = "another try would stop every pod, so a person must allow it";
-
 /// The ordinal that the block of a failed migration has, because a migration comes before any
 /// activation.
 pub const MIGRATION_ORDINAL: i64 = 0;
@@ -57,6 +54,9 @@ pub struct Block {
     /// them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_patch: Option<String>,
+    /// The versions within the range that a person has allowed, and that have become healthy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub except: Vec<VersionId>,
 }
 
 /// One end of a blocked range.
@@ -118,6 +118,7 @@ impl Block {
             allowed: None,
             abandoned_at: None,
             last_patch: None,
+            except: Vec::new(),
         });
 
         let abandoned_at = if block.ordinal == MIGRATION_ORDINAL {
@@ -158,9 +159,21 @@ impl Block {
         self.to.as_ref().is_some_and(|to| to.tag == version)
     }
 
-    /// Whether the release is not to blame, but Belay will not try it again by itself.
+    /// Whether something else may have caused the failure, but Belay will not try the version again
+    /// by itself.
     pub fn needs_person(&self) -> bool {
         self.reason == BlockedReason::BlockedTemporarily && self.until.is_none()
+    }
+
+    /// Tells users why a temporary block has no end, if it has none.
+    pub fn why_needs_person(&self) -> Option<&'static str> {
+        if !self.needs_person() {
+            None
+        } else if self.count > 1 {
+            Some("it has failed more than once, so a person must allow it")
+        } else {
+            Some("another try would stop every pod, so a person must allow it")
+        }
     }
 
     /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix
@@ -175,7 +188,8 @@ impl Block {
             return false;
         }
         let Some(to) = &self.to else { return false };
-        if tag == to.tag || self.is_hotfix(rank, pattern) {
+        let is_exception = self.except.iter().any(|healthy| *healthy == tag);
+        if tag == to.tag || is_exception || self.is_hotfix(rank, pattern) {
             return false;
         }
 
@@ -235,6 +249,7 @@ mod tests {
             allowed: None,
             abandoned_at: None,
             last_patch: None,
+            except: Vec::new(),
         }
     }
 

@@ -10,6 +10,7 @@ pub mod advice;
 pub mod analysis;
 pub mod approval;
 pub mod block;
+mod breaker;
 pub mod digests;
 pub mod driver;
 mod fact;

@@ -6,13 +6,15 @@ use std::fmt;
 ///
 /// A status shows both parts. A notification shows only the cause, and gets its next step from
 /// [`crate::advice`], which checks that the step is safe.
+///
+/// Neither part contains a command, because the operator cannot know which context its reader needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Message {
     pub cause: String,
-    /// A command to run, with a few words before it.
+    /// What a person can do, in words.
     pub advice: Option<String>,
-    /// The advised command alone, if it is urgent and only the plan can work it out.
-    /// `status`, `why` and notifications all propose it as the next step.
+    /// The next step, if only the plan can work it out. It goes into the note `NextCommand`, and the
+    /// plugin adds its own context to it.
     pub command: Option<String>,
 }
 
@@ -21,10 +23,8 @@ impl Message {
         Self { cause: cause.into(), advice: Some(advice.into()), command: None }
     }
 
-    /// A message that advises a command. `purpose` comes before the command, as in "to go on".
-    pub(crate) fn with_command(cause: impl Into<String>, purpose: &str, command: String) -> Self {
-        let message = Self::with_advice(cause, format!("{purpose}: {command}"));
-        Self { command: Some(command), ..message }
+    pub(crate) fn with_command(cause: impl Into<String>, command: String) -> Self {
+        Self { cause: cause.into(), advice: None, command: Some(command) }
     }
 }
 

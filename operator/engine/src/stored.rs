@@ -8,7 +8,7 @@
 //! that have no stored cause. One more such sentence is public API, and so lives in `belay-api`:
 //! see `Activation::changed_by`.
 
-use belay_api::{AnnotationPrefix, names::is_dns1123_subdomain};
+use belay_api::AnnotationPrefix;
 
 /// The message of a Release's `Healthy` during `spec.paused`. Any other message that a running
 /// rollout has there describes a pod.
@@ -55,12 +55,6 @@ pub fn updated_with(group: &str) -> String {
 /// Message of `Progressing`. The deadline of that rollout counts from the condition's transition
 /// time.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
-
-/// The first Job of a migration that a stored message names. The plugin shows that Job's pod.
-pub fn job_in(message: &str) -> Option<&str> {
-    let (_, rest) = message.split_once("the migration's Job ")?;
-    rest.split([' ', ':', ';']).next().filter(|name| is_dns1123_subdomain(name))
-}
 
 const GROUP_PRINCIPAL: &str = "group ";
 

@@ -101,7 +101,6 @@ impl<'a> Case<'a> {
             &settings(self.annotations),
             &SelectionContext {
                 prefix: &AnnotationPrefix::default(),
-                namespace: Some("shop"),
                 releases: &releases(self.releases),
                 running: self.running,
                 blocks: &self.blocks,
@@ -253,7 +252,7 @@ fn the_next_image_is_a_higher_version_of_the_same_kind(
 #[case::sorts_above(ANY, "1.6.0-r9@20 1.6.0-r10@10", "1.6.0-r9", "published earlier")]
 #[case::sorts_below(&[], "1.6.0-0a1b2c3@20 1.6.0-f1e2d3c@10", "1.6.0-f1e2d3c", "published later")]
 #[case::commit_sorts_above(&[], "1.6.0-f1e2d3c@20 1.6.0-0a1b2c3@10", "1.6.0-0a1b2c3", "its commit")]
-#[case::dates_begin(&[], "2026.01.1 5.8.1", "5.8.1", "-n shop --allow")]
+#[case::dates_begin(&[], "2026.01.1 5.8.1", "5.8.1", "set belay.dev/allow")]
 #[case::commits_of_digits(&[], "9876543@10 1234567@20", "1234567", "published earlier")]
 #[case::unknown_suffix(&[], "v1.7.0-acme.1 v1.6.0", "1.6.0", "belay.dev/tag-pattern")]
 #[case::backport_of_another_major_runs(&[], "v1.5.4 v2.0.0 v1.5.3", "1.5.4", "belay.dev/range")]
@@ -346,6 +345,7 @@ fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
         allowed: None,
         abandoned_at: None,
         last_patch: None,
+        except: Vec::new(),
     }
 }
 

@@ -215,7 +215,7 @@ fn permission_hint(message: &str) -> Option<&'static str> {
         }
         ("patch", "namespaces") => {
             "the role edit may freeze a namespace once an administrator sets the chart's \
-             rbac.editCanFreeze"
+             rbac.editCanFreeze; until then, hold each target by its name"
         }
         ("create", "releases") => {
             "a pipeline needs a Role and a RoleBinding to create and patch releases.belay.dev"

@@ -103,7 +103,8 @@ impl KeptImage {
 
     /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
     fn how_to_run_chart_image(&self, waiting: Option<&str>, settings: &Settings) -> String {
-        let flags = format!("-n {}{}", quote(&self.namespace), settings.kubectl_flags);
+        let flags =
+            format!("-n {}{}", quote(&self.namespace), settings.cluster_flags.for_kubectl());
         // If the chart has several images, `--accept-image` without a workload's name lowers only a
         // tag that the same upgrade changes.
         let accept = if settings.has_several_images && !self.is_behind_chart() {
@@ -248,7 +249,7 @@ pub fn describe_acceptance(
             job_name(migration, chart),
             quote(&format!("cronjob/{migration}")),
             quote(namespace),
-            settings.kubectl_flags,
+            settings.cluster_flags.for_kubectl(),
         ),
         _ => String::new(),
     };
@@ -311,7 +312,8 @@ mod tests {
             group: None,
             change,
         };
-        let settings = Settings { kubectl_flags: " --context=a".into(), ..Settings::default() };
+        let cluster_flags = belay_api::shell::ClusterFlags::default().with("context", None, ["a"]);
+        let settings = Settings { cluster_flags, ..Settings::default() };
 
         let line = kept.describe_override(&[], &settings);
         assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT_ADVICE)), "{line:?}");

@@ -7,7 +7,7 @@
 use std::str::FromStr;
 
 use belay_ownership::{Element, FieldPath, Identity, PathError, Query, Segment};
-use belay_workload::{is_gitops, is_helm};
+use belay_workload::{is_gitops, is_helm, is_interactive_tool};
 
 use super::Settings;
 
@@ -38,9 +38,7 @@ const NOT_CONTROLLERS: &[&str] = &[
 /// Whether `--keep-owner` may name this manager. People's tools are excluded, because a forgotten
 /// manual edit would be kept forever.
 pub fn may_be_listed(manager: &str) -> bool {
-    let is_persons_tool =
-        matches!(manager, "kubectl" | "kubectl.exe" | "oc" | "oc.exe" | "k9s" | "k9s.exe")
-            || manager.starts_with("kubectl-");
+    let is_persons_tool = is_interactive_tool(manager) || manager.starts_with("kubectl-");
     !is_persons_tool && !is_helm(manager)
 }
 

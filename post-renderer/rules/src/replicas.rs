@@ -292,7 +292,7 @@ pub(crate) fn how_to_start(workload: ObjectName<'_>, chart: &Value, settings: &S
         "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",
         quote(&workload),
         quote(namespace),
-        settings.kubectl_flags
+        settings.cluster_flags.for_kubectl()
     )
 }
 

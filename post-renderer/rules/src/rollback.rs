@@ -174,7 +174,7 @@ impl Upgrade<'_> {
             fields.join(" and "),
             quote(&format!("{}/{name}", kind.to_lowercase())),
             quote(namespace),
-            settings.kubectl_flags,
+            settings.cluster_flags.for_kubectl(),
             quote(&json!(removals).to_string()),
         );
         let manager = comparison.helm_manager(settings).to_owned();
@@ -252,13 +252,14 @@ fn json_pointer(mut value: &Value, path: &FieldPath) -> Option<PointerBuf> {
 
 /// Says how to return to a revision without `helm rollback`, which works even if fields were
 /// stripped.
-pub fn how_to_go_back(record: &Record) -> String {
+pub fn how_to_go_back(record: &Record, settings: &Settings) -> String {
     format!(
         "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the values \
-         from `helm get values {} -n {} --revision {} -o yaml`",
+         from `helm get values {} -n {} --revision {} -o yaml{}`",
         record.chart_and_version(),
         quote(&record.name),
         quote(&record.namespace),
         record.revision,
+        settings.cluster_flags.for_helm(),
     )
 }

@@ -3,6 +3,7 @@
 //! There are two ways to keep a live value. To strip a field is to remove it from the manifest, and
 //! to preserve it is to write the live value into the manifest.
 
+use belay_api::shell::ClusterFlags;
 use belay_ownership::Identity;
 use belay_workload::is_helm;
 
@@ -66,8 +67,8 @@ pub struct Settings {
     pub take_ownership: bool,
     /// `--offline`: no cluster is read, and nothing is kept.
     pub offline: bool,
-    /// What a suggested `kubectl` needs to reach Helm's cluster, such as ` --context=prod`.
-    pub kubectl_flags: String,
+    /// What a suggested command needs to reach Helm's cluster, such as `--context=prod`.
+    pub cluster_flags: ClusterFlags,
 }
 
 impl Default for Settings {
@@ -90,7 +91,7 @@ impl Default for Settings {
             helm_hides_hooks: false,
             take_ownership: false,
             offline: false,
-            kubectl_flags: String::new(),
+            cluster_flags: ClusterFlags::default(),
         }
     }
 }

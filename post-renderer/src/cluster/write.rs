@@ -19,7 +19,7 @@ impl WorkloadKey {
             "kubectl patch {} -n {}{} --type={patch_type} -p {}",
             quote(&format!("{}/{}", self.kind.singular(), self.name)),
             quote(&self.namespace),
-            settings.kubectl_flags,
+            settings.cluster_flags.for_kubectl(),
             quote(&patch.to_string()),
         )
     }

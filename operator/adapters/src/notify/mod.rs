@@ -14,12 +14,13 @@ use std::{
 };
 
 use belay_engine::notification::{
-    Backlog, Event, Format, GithubSite, NotificationBody, Subscription,
+    Backlog, Chat, Event, GithubSite, NotificationBody, Subscription,
 };
 use data_encoding::HEXLOWER;
 use rustls::pki_types::CertificateDer;
+use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use tokio::{sync::Notify, task::JoinSet};
+use tokio::{sync::Notify, task::JoinSet, time::Instant};
 
 use self::webhook::Webhook;
 use crate::{
@@ -150,6 +151,7 @@ impl Notifier {
                 cluster: settings.cluster.clone(),
                 timing: settings.timing,
                 backlog: Mutex::default(),
+                started: Instant::now(),
                 event_added: Notify::new(),
                 on_outcome: on_outcome.clone(),
             });
@@ -179,6 +181,8 @@ struct Outbox {
     cluster: Option<String>,
     timing: Timing,
     backlog: Mutex<Backlog>,
+    /// The backlog's times count from here.
+    started: Instant,
     event_added: Notify,
     on_outcome: Arc<OnOutcome>,
 }
@@ -197,7 +201,8 @@ impl Outbox {
 
     fn push(&self, event: Event) {
         let webhook = &self.webhook.name;
-        let dropped = self.backlog().push(event);
+        let due = self.started.elapsed() + self.subscription.format.delay_for(&event);
+        let dropped = self.backlog().push(event, due);
         if let Some(Event { namespace, target, .. }) = dropped {
             tracing::warn!(webhook, namespace, target, "notification dropped: the queue is full");
             (self.on_outcome)(webhook, DeliveryOutcome::Dropped, 1);
@@ -216,32 +221,36 @@ impl Outbox {
             tracing::warn!(webhook, error, "notifications cannot be sent until this is corrected");
         }
 
+        let mut chat = Chat::default();
         loop {
             while self.backlog().is_empty() {
                 self.event_added.notified().await;
             }
             wait(self.timing.gather_delay).await;
 
-            let events = self.backlog().take_batch();
-            let Delivery { outcome, retry_after } = self.deliver(&events).await;
+            let events = self.backlog().take_batch(self.started.elapsed());
+            let format = self.subscription.format;
+            let Some(body) =
+                NotificationBody::new(format, self.cluster.as_deref(), &events, &mut chat)
+            else {
+                // No event is due yet, or the chat has heard all that these events say.
+                (self.on_outcome)(webhook, DeliveryOutcome::Delivered, events.len());
+                continue;
+            };
+
+            let Delivery { outcome, retry_after } = self.deliver(&body, &events).await;
             (self.on_outcome)(webhook, outcome, events.len());
             wait(self.timing.min_interval.max(retry_after)).await;
         }
     }
 
-    fn format_body(&self, format: Format, events: &[Event]) -> String {
-        let message = NotificationBody::new(format, self.cluster.as_deref(), events);
-        // A message consists of strings, so it always has a JSON form.
-        serde_json::to_string(&message).unwrap_or_default()
-    }
-
     /// Sends one message, with retries.
-    async fn deliver(&self, events: &[Event]) -> Delivery {
+    async fn deliver(&self, body: &NotificationBody<'_>, events: &[Event]) -> Delivery {
         let webhook = &self.webhook.name;
-        let body = self.format_body(self.subscription.format, events);
-        // The id lets a receiver recognise a retry. It is a hash of the full format, in which two
-        // messages differ at least in the times of their events.
-        let digest = Sha256::digest(self.format_body(Format::Full, events));
+        let body = json!(body).to_string();
+        // The id lets a receiver recognise a retry. It is a hash of the events, in which two
+        // messages differ at least in their times.
+        let digest = Sha256::digest(json!([self.cluster, events]).to_string());
         let id = format!("msg_{}", HEXLOWER.encode(&digest[..ID_BYTES]));
 
         let mut attempt = 1;

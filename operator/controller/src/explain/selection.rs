@@ -53,7 +53,6 @@ pub(super) fn select_version(
         releases: &releases,
         running,
         prefix: &belay_api::AnnotationPrefix::default(),
-        namespace: None,
         blocks: &[],
         allowed: None,
         missing_images: &BTreeMap::new(),

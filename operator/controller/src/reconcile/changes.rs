@@ -207,6 +207,7 @@ impl Operator {
         let releases: Vec<_> = releases.iter().map(Arc::as_ref).collect();
         let rollbacks = self.stores.rollbacks_of(&id);
         let rollbacks: Vec<_> = rollbacks.iter().map(Arc::as_ref).collect();
+        let group = workload.map(|workload| self.stores.group_of(workload)).unwrap_or_default();
 
         let notified = NotifiedTarget {
             namespace,
@@ -216,7 +217,8 @@ impl Operator {
             status: snapshot.stored_status(),
             releases: &releases,
             rollbacks: &rollbacks,
-            prefix: &self.settings.prefix,
+            group: &group,
+            settings: &self.settings,
             github: notifier.github(),
             now: self.clock.now(),
         };

@@ -203,6 +203,7 @@ impl Operator {
             pod_polling_reason: watch.and_then(PodWatch::limitation),
             pods_pending: workload.pod_selector.is_some() && watch.is_none_or(PodWatch::is_pending),
             cannot_read_nodes: !self.image_checker.config.check_platforms,
+            cannot_read_pull_secrets: self.image_checker.is_denied_pull_secrets(workload),
         }
     }
 

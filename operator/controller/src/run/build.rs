@@ -75,6 +75,7 @@ pub(super) fn build_operator(
         client: client.clone(),
         registry,
         config: options.registry,
+        denied_identities: Mutex::default(),
         digest_locks: Mutex::default(),
         allow: options.allow.clone(),
     });

@@ -131,6 +131,10 @@ impl Groups {
 }
 
 impl Stores {
+    pub(crate) fn group_of(&self, workload: &Workload) -> Arc<Group> {
+        self.contents().group(workload)
+    }
+
     /// Queues the other members if the group's fingerprint has changed. No change is missed,
     /// because every change to a member causes a reconcile of that member, which calls this.
     pub(crate) fn wake_peers_if_changed(&self, snapshot: &Snapshot, settings: &Settings) {

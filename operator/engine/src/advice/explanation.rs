@@ -1,14 +1,14 @@
 //! Formats a reason's description and next steps, which `belay-api` defines.
 
-use belay_api::{NamedValue, values::parse};
+use belay_api::{NamedValue, NextStep, values::parse};
 
-use super::Placeholders;
+use super::{Placeholders, Suggestion};
 
 /// What a reason means, and what to do about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Explanation {
     sentence: &'static str,
-    next_steps: &'static [&'static str],
+    next_steps: &'static [NextStep],
 }
 
 /// Explains a reason from a status. Returns `None` for a reason that only a newer operator knows.
@@ -18,7 +18,7 @@ pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
 
 impl Explanation {
     pub fn from_reason(reason: impl NamedValue) -> Self {
-        Self { sentence: reason.describe(), next_steps: reason.next_steps() }
+        Self { sentence: reason.describe(), next_steps: reason.steps() }
     }
 
     /// Returns the description as a clause: in lower case, and without the condition's status or a
@@ -38,18 +38,13 @@ impl Explanation {
         clause
     }
 
-    /// Returns the next steps that need no other name than the target's. `namespace` is set if
-    /// commands need `-n`.
-    pub fn commands(self, name: &str, namespace: Option<&str>) -> Vec<String> {
-        self.commands_for(&Placeholders { target: name, namespace, ..Placeholders::default() })
+    /// Returns the next steps that fit one target.
+    pub fn suggestions(self, placeholders: &Placeholders<'_>) -> Vec<Suggestion> {
+        self.next_steps.iter().flat_map(|step| placeholders.suggest(*step)).collect()
     }
 
-    /// Returns the next steps, without the commands that could not be pasted.
+    /// Returns those steps as text, without the commands that could not be pasted.
     pub fn commands_for(self, placeholders: &Placeholders<'_>) -> Vec<String> {
-        self.next_steps
-            .iter()
-            .flat_map(|step| placeholders.steps_in_place_of(step))
-            .filter_map(|step| placeholders.fill(step))
-            .collect()
+        self.suggestions(placeholders).iter().filter_map(|step| placeholders.show(step)).collect()
     }
 }

@@ -3,13 +3,12 @@
 use std::str::FromStr;
 
 use belay_api::{
-    NamedValue, Release,
+    NamedValue, NextStep, Release,
     conditions::{AT_FAULT, CONTAINERS_STARTED},
     reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::is_command;
 use crate::history::{analysis_failure, condition, excuse, has_failed, last_activation};
 
 /// Why the last run of a Release failed. Returns `None` if it did not.
@@ -44,21 +43,21 @@ pub fn failure_sentence(version: &str, release: &Release) -> Option<String> {
 
 /// What to do about a failed Release after its rollback. That is never a command, because the
 /// failed pods are gone.
-pub fn remedy(failed: &Release) -> Option<&'static str> {
+pub fn remedy(failed: &Release) -> Option<NextStep> {
     let steps = steps_for::<AtFaultReason>(failed, AT_FAULT)
         .or_else(|| steps_for::<ContainersStartedReason>(failed, CONTAINERS_STARTED))
         .or_else(|| steps_for::<HealthyReason>(failed, "Healthy"))?;
-    steps.iter().copied().find(|step| !is_command(step))
+    steps.iter().copied().find(|step| !step.is_command())
 }
 
 /// The next steps for a condition's reason, if the condition is False and its reason is known.
 fn steps_for<Reason: NamedValue + FromStr>(
     release: &Release,
     condition_type: &str,
-) -> Option<&'static [&'static str]> {
+) -> Option<&'static [NextStep]> {
     let condition = false_condition(release, condition_type)?;
     let reason: Reason = condition.reason.parse().ok()?;
-    Some(reason.next_steps())
+    Some(reason.steps())
 }
 
 fn false_condition<'r>(release: &'r Release, condition_type: &str) -> Option<&'r Condition> {

@@ -9,30 +9,26 @@ mod explanation;
 mod failure;
 mod placeholders;
 mod steps;
+mod suggestion;
+
+use belay_api::NextStep;
 
 pub use self::{
     explanation::{Explanation, explain},
     failure::{failure, failure_sentence, remedy},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
+    suggestion::{ShownStep, Suggestion},
 };
 
 /// The step to give when only a new version can help.
-pub const PUBLISH: &str = "publish a release that corrects the cause";
+pub const PUBLISH: NextStep = NextStep::Publish("publish a release that corrects the cause");
+/// The same while the breaker is open.
+pub const PUBLISH_AND_ALLOW: NextStep = NextStep::Publish(
+    "publish a release that corrects the cause; after two rollbacks within 24 hours, it will wait \
+     until a person allows it with `resume --allow`",
+);
 /// The step to give in place of a rollback, if there is no Release to roll back to.
-pub const NO_DESTINATION: &str =
-    "no Release is left to go back to: publish a release that corrects the cause";
-
-/// The step to give when the right one depends on something that could not be read.
-/// [`Placeholders::fill`] puts the target's name in place of `{t}`.
-pub(crate) const WHY: &str = "kubectl release why {t}";
-
-/// Whether a step is a command that can be pasted. Any other step is a sentence.
-pub fn is_command(step: &str) -> bool {
-    step.starts_with("kubectl ") || step.starts_with("helm ")
-}
-
-/// The verb of a step that runs the plugin, such as `status` in `kubectl release status web`.
-pub fn plugin_verb(step: &str) -> Option<&str> {
-    step.strip_prefix("kubectl release ")?.split(' ').next()
-}
+pub const NO_DESTINATION: NextStep = NextStep::Publish(
+    "no Release is left to go back to: publish a release that corrects the cause",
+);

@@ -5,14 +5,12 @@
 //! word. `{t}` stands for the target, and a word in capitals for what it names. A command is left
 //! out if one of its names is unknown.
 
-use belay_api::shell::quote;
+use belay_api::{
+    NextStep,
+    shell::{ClusterFlags, quote},
+};
 
-use super::{WHY, is_command};
-
-const RESUME: &str = "kubectl release resume {t}";
-const RESUME_ALL: &str = "kubectl release resume --all";
-const ROLLBACK: &str = "kubectl release rollback {t}";
-const WATCH: &str = "kubectl release status {t} -w";
+use super::{ShownStep, Suggestion};
 
 /// The names that replace the placeholders in next steps. A name is `None` if it is unknown or does
 /// not exist.
@@ -21,6 +19,8 @@ pub struct Placeholders<'a> {
     pub target: &'a str,
     /// The target's namespace, if commands need `-n`.
     pub namespace: Option<&'a str>,
+    /// The options that choose the cluster. The operator does not know them.
+    pub cluster: Option<&'a ClusterFlags>,
     pub workload: Option<&'a str>,
     /// The tag that waits to be deployed.
     pub candidate: Option<&'a str>,
@@ -29,7 +29,7 @@ pub struct Placeholders<'a> {
     pub pod: Option<PodName<'a>>,
     pub job: Option<JobName<'a>>,
     /// What to do instead, if a plain `rollback` may be refused.
-    pub instead_of_rollback: Option<&'static str>,
+    pub instead_of_rollback: Option<NextStep>,
     pub holder: Holder,
     /// Whether nothing is under way that could be watched.
     pub is_idle: bool,
@@ -63,35 +63,59 @@ pub enum Holder {
 }
 
 impl Placeholders<'_> {
-    /// Replaces a step that would not help this target with those that do.
-    pub(super) fn steps_in_place_of(&self, step: &'static str) -> Vec<&'static str> {
+    /// Fits a listed step to this target. One that would not help is replaced with those that do.
+    pub fn suggest(&self, step: NextStep) -> Vec<Suggestion> {
+        use NextStep::{
+            Allow, Approve, ApproveNow, EndFreeze, Reject, Resume, RollBack, RollBackToHeld, Watch,
+            Why,
+        };
+
+        let naming =
+            |tag: Option<&str>| Vec::from_iter(tag.map(|tag| Suggestion::for_version(step, tag)));
         match (step, self.holder) {
-            (ROLLBACK, _) => vec![self.instead_of_rollback.unwrap_or(step)],
-            (WATCH, _) if self.is_idle => Vec::new(),
-            (RESUME, Holder::Namespace) => vec![RESUME_ALL],
-            (RESUME, Holder::Both) => vec![RESUME_ALL, RESUME],
-            (RESUME, Holder::Unknown) => vec![WHY],
-            _ => vec![step],
+            (Allow | Approve | ApproveNow | Reject, _) => naming(self.candidate),
+            (RollBackToHeld, _) => naming(self.held_tag),
+            (RollBack, _) => vec![self.instead_of_rollback.unwrap_or(step).into()],
+            (Watch, _) if self.is_idle => Vec::new(),
+            (Resume, Holder::Namespace) => vec![EndFreeze.into()],
+            (Resume, Holder::Both) => vec![EndFreeze.into(), Resume.into()],
+            (Resume, Holder::Unknown) => vec![Why.into()],
+            _ => vec![step.into()],
         }
     }
 
-    /// Fills in a step's placeholders. Returns `None` if it is a command and a name is unknown.
-    pub fn fill(&self, step: &str) -> Option<String> {
-        if !is_command(step) {
-            return Some(step.to_owned());
-        }
+    /// Turns a suggestion into text. Returns `None` if it is a command and a name is unknown.
+    pub fn show(&self, suggestion: &Suggestion) -> Option<String> {
+        let kubectl_flags = self.cluster.map_or("", ClusterFlags::for_kubectl);
+        let helm_flags = self.cluster.map_or("", ClusterFlags::for_helm);
 
-        let mut words = Vec::new();
-        let mut previous = "";
-        for word in step.split(' ') {
-            words.push(self.fill_word(previous, word)?);
-            previous = word;
-        }
-        Some(words.join(" "))
+        Some(match suggestion {
+            Suggestion::Listed { step, tag } if step.is_command() => {
+                let words =
+                    step.template().split(' ').map(|word| self.fill_word(word, tag.as_deref()));
+                words.collect::<Option<Vec<_>>>()?.join(" ") + kubectl_flags
+            }
+            Suggestion::Listed { step, .. } => step.template().to_owned(),
+            Suggestion::Kubectl(command) => format!("{command}{kubectl_flags}"),
+            Suggestion::Helm(command) => format!("{command}{helm_flags}"),
+            Suggestion::Warning(sentence) => sentence.clone(),
+        })
     }
 
-    /// Fills in one word of a command. `previous` is the word before it.
-    fn fill_word(&self, previous: &str, word: &str) -> Option<String> {
+    /// Gives each suggestion its text. It leaves out those that have none, and repetitions.
+    pub fn show_all(&self, suggestions: impl IntoIterator<Item = Suggestion>) -> Vec<ShownStep> {
+        let mut shown: Vec<ShownStep> = Vec::new();
+        for suggestion in suggestions {
+            if let Some(text) = self.show(&suggestion)
+                && shown.iter().all(|earlier| earlier.text != text)
+            {
+                shown.push(ShownStep { suggestion, text });
+            }
+        }
+        shown
+    }
+
+    fn fill_word(&self, word: &str, tag: Option<&str>) -> Option<String> {
         let filled = match word {
             "{t}" => in_namespace(self.target, self.namespace),
             "WORKLOAD" => in_namespace(self.workload?, self.namespace),
@@ -116,9 +140,7 @@ impl Placeholders<'_> {
                 }
                 in_namespace(&format!("job/{}", job.name), Some(job.namespace))
             }
-            // After `--to`, the tag is where a rollback goes, and not a version that waits.
-            "TAG" if previous == "--to" => quote(self.held_tag?).into_owned(),
-            "TAG" => quote(self.candidate?).into_owned(),
+            "TAG" => quote(tag?).into_owned(),
             _ => word.to_owned(),
         };
         Some(filled)
@@ -140,10 +162,10 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("kubectl release approve {t} TAG", "kubectl release approve 'a b' -n 'c;d' 'v1+$(id)'")]
-    #[case("kubectl logs POD", "kubectl logs 'e|f' -n 'c;d' -c 'g&h'")]
-    #[case("kubectl logs job/JOB", "kubectl logs 'job/k>l' -n 'i*j'")]
-    fn every_name_in_a_command_is_quoted(#[case] step: &str, #[case] command: &str) {
+    #[case(NextStep::Approve, "kubectl release approve 'a b' -n 'c;d' 'v1+$(id)'")]
+    #[case(NextStep::PodLogs, "kubectl logs 'e|f' -n 'c;d' -c 'g&h' --previous")]
+    #[case(NextStep::JobLogs, "kubectl logs 'job/k>l' -n 'i*j' --all-containers")]
+    fn every_name_in_a_command_is_quoted(#[case] step: NextStep, #[case] command: &str) {
         let names = Placeholders {
             target: "a b",
             namespace: Some("c;d"),
@@ -152,6 +174,6 @@ mod tests {
             job: Some(JobName { namespace: "i*j", name: "k>l", has_pod: true }),
             ..Placeholders::default()
         };
-        assert_eq!(names.fill(step).as_deref(), Some(command));
+        assert_eq!(names.show(&names.suggest(step)[0]).as_deref(), Some(command));
     }
 }

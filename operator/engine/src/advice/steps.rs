@@ -5,18 +5,14 @@
 //! release while a newer one only waits for them.
 
 use belay_api::{
-    NamedValue as _, Release,
+    NamedValue as _, NextStep, Release,
     conditions::find,
-    shell::quote,
+    reasons::BlockedReason,
     target::{Attention, CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
 
-use super::{Explanation, NO_DESTINATION, PUBLISH, Placeholders, plugin_verb, remedy};
-use crate::history::{is_proven, tag};
-
-// `Placeholders::fill` puts the target's name in place of `{t}`.
-const HISTORY: &str = "kubectl release history {t}";
-const ALLOW: &str = "kubectl release resume {t} --allow TAG";
+use super::{Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion, remedy};
+use crate::history::{excuse, is_proven, reason, tag};
 
 /// What the next steps for one target depend on.
 #[derive(Debug, Clone, Copy)]
@@ -28,13 +24,15 @@ pub struct Adviser<'a> {
     pub serves_nothing: bool,
     /// Whether the target's updates wait for a window.
     pub has_window: bool,
+    /// Whether the next update needs a person, because two were rolled back within a day.
+    pub is_breaker_open: bool,
 }
 
 /// The advice for one target, after [`Adviser::make_safe`] has checked it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Steps {
-    /// What to do, best first. A step is either a sentence or a command that can be pasted.
-    pub next: Vec<String>,
+    /// What to do, best first.
+    pub next: Vec<ShownStep>,
     /// How to deploy a blocked version again. That is a person's choice, and never a next step.
     pub retry: Option<Retry>,
 }
@@ -46,57 +44,78 @@ pub struct Retry {
     pub command: String,
 }
 
-impl Steps {
-    /// The position of the step that approves a version. An approval starts the version without the
-    /// hooks of its Helm chart, one of which may migrate data, so a safer step may have to precede
-    /// it.
-    pub fn approval_position(&self) -> Option<usize> {
-        self.next.iter().position(|step| plugin_verb(step) == Some("approve"))
-    }
-}
-
 impl Adviser<'_> {
-    /// The command that the operator has worked out to end the target's stall.
-    pub fn planned_command(&self) -> Option<String> {
-        let note = find(&self.status.conditions, Note::NextCommand.as_str())?;
-        Some(note.message.clone())
+    /// The step that the operator has worked out to end the target's stall.
+    pub fn planned_step(&self) -> Option<Suggestion> {
+        let command = find(&self.status.conditions, Note::NextCommand.as_str())?.message.clone();
+        let waiting =
+            self.status.candidates.first().and_then(|next| Some((next.known_gate()?, &next.tag)));
+
+        Some(match (self.stall(), waiting) {
+            (Some(StalledReason::ApplyRefused), _) => Suggestion::Helm(command),
+            // These two must pass the same checks as any other step that starts a version.
+            (Some(StalledReason::Withdrawn), Some((Gate::Approval | Gate::Window, tag))) => {
+                Suggestion::for_version(NextStep::ApproveNow, tag)
+            }
+            (Some(StalledReason::Withdrawn), Some((gate, tag))) if is_block(gate) => {
+                Suggestion::for_version(NextStep::Allow, tag)
+            }
+            _ => Suggestion::Kubectl(command),
+        })
+    }
+
+    fn stall(&self) -> Option<StalledReason> {
+        find(&self.status.conditions, "Stalled")?.reason.parse().ok()
     }
 
     /// The steps after a version was rolled back or blocked. `abandoned` is its Release, if known.
-    pub fn steps_after_block(&self, abandoned: Option<&Release>) -> Vec<String> {
-        let mut steps = vec![abandoned.and_then(remedy).unwrap_or(PUBLISH).to_owned()];
-        steps.extend(self.placeholders.fill(HISTORY));
-        steps
+    pub fn steps_after_block(&self, abandoned: Option<&Release>) -> Vec<Suggestion> {
+        // A new release does not help against a failure for which this one was not to blame.
+        let is_excused = abandoned.is_some_and(|release| {
+            excuse(release).is_some()
+                || reason(release, "Blocked") == Some(BlockedReason::BlockedTemporarily)
+        });
+        let fallback = if is_excused { None } else { Some(PUBLISH) };
+        let steps = abandoned.and_then(remedy).or(fallback).into_iter().chain([NextStep::History]);
+        steps.map(Suggestion::from).collect()
     }
 
     /// Removes the steps that would lift a block, and offers a version that exists already in place
     /// of the advice to publish one.
-    pub fn make_safe(&self, mut next: Vec<String>) -> Steps {
+    pub fn make_safe(&self, mut next: Vec<Suggestion>) -> Steps {
         let was_retry_proposed = next.iter().any(|step| self.lifts_a_block(step));
         next.retain(|step| !self.lifts_a_block(step));
         let mut retry = self.retry(was_retry_proposed);
 
         if let Some(steps) = self.steps_without_publishing(&next, &mut retry) {
-            next.retain(|step| !asks_to_publish(step));
+            next.retain(|step| !step.asks_to_publish());
             next.splice(..0, steps);
         }
-        Steps { next: without_repeats(next), retry }
+        for step in &mut next {
+            if self.is_breaker_open && step.asks_to_publish() {
+                *step = PUBLISH_AND_ALLOW.into();
+            }
+        }
+        Steps { next: self.placeholders.show_all(next), retry }
     }
 
-    /// Whether the step is a command that allows a blocked version. Steps are plain text by now, so
-    /// this looks for the end of [`ALLOW`].
-    fn lifts_a_block(&self, step: &str) -> bool {
-        self.status.candidates.iter().any(|candidate| {
-            candidate.known_gate().is_some_and(is_block)
-                && step.ends_with(&format!(" --allow {}", quote(&candidate.tag)))
-        })
+    fn lifts_a_block(&self, step: &Suggestion) -> bool {
+        let Suggestion::Listed { step: NextStep::Allow, tag: Some(tag) } = step else {
+            return false;
+        };
+        let mut candidates = self.status.candidates.iter();
+        candidates
+            .any(|candidate| candidate.tag == *tag && candidate.known_gate().is_some_and(is_block))
     }
 
     /// The command that allows the best candidate, if a block stops it. `was_proposed` says whether
     /// the steps had such a command before [`Self::make_safe`] removed it.
     fn retry(&self, was_proposed: bool) -> Option<Retry> {
         let blocked = stuck_candidate(self.status)?;
-        if !blocked.known_gate().is_some_and(is_block) {
+        // The version that waits at the breaker is no retry, and has the planned step.
+        if !blocked.known_gate().is_some_and(is_block)
+            || self.stall() == Some(StalledReason::BreakerOpen)
+        {
             return None;
         }
         // Allowing the version would not end such a stall, so the retry is offered only if the
@@ -105,8 +124,8 @@ impl Adviser<'_> {
             return None;
         }
 
-        let placeholders = Placeholders { candidate: Some(&blocked.tag), ..self.placeholders };
-        Some(Retry { tag: blocked.tag.clone(), command: placeholders.fill(ALLOW)? })
+        let allow = Suggestion::for_version(NextStep::Allow, &blocked.tag);
+        Some(Retry { tag: blocked.tag.clone(), command: self.placeholders.show(&allow)? })
     }
 
     fn has_stall_that_no_update_ends(&self) -> bool {
@@ -119,13 +138,13 @@ impl Adviser<'_> {
     /// go back. They use up `retry` if that is the only way to get pods serving.
     fn steps_without_publishing(
         &self,
-        next: &[String],
+        next: &[Suggestion],
         retry: &mut Option<Retry>,
-    ) -> Option<Vec<String>> {
+    ) -> Option<Vec<Suggestion>> {
         // With no pod serving and no plain rollback, the target needs another version even if no
         // step says so.
         let is_stranded = self.serves_nothing && self.placeholders.instead_of_rollback.is_some();
-        if !is_stranded && !next.iter().any(|step| asks_to_publish(step)) {
+        if !is_stranded && !next.iter().any(Suggestion::asks_to_publish) {
             return None;
         }
         if let Some(steps) = self.steps_to_start_waiting_release() {
@@ -135,12 +154,12 @@ impl Adviser<'_> {
             return None;
         }
 
-        let Retry { tag, command } = retry.take_if(|retry| self.has_worked(&retry.tag))?;
+        let Retry { tag, .. } = retry.take_if(|retry| self.has_worked(&retry.tag))?;
         let warning = format!(
             "no pod serves, and the only other version that has worked is the blocked {tag}; this \
              deploys it again:"
         );
-        Some(vec![warning, command])
+        Some(vec![Suggestion::Warning(warning), Suggestion::for_version(NextStep::Allow, &tag)])
     }
 
     fn has_worked(&self, version: &str) -> bool {
@@ -148,7 +167,7 @@ impl Adviser<'_> {
     }
 
     /// The steps that start the best release which waits only for a person.
-    fn steps_to_start_waiting_release(&self) -> Option<Vec<String>> {
+    fn steps_to_start_waiting_release(&self) -> Option<Vec<Suggestion>> {
         self.status.candidates.iter().find_map(|candidate| {
             let gate = match candidate.known_gate()? {
                 // The step for a window approves the release, and does not wait for the window.
@@ -159,9 +178,9 @@ impl Adviser<'_> {
 
             let placeholders =
                 Placeholders { candidate: Some(&candidate.tag), ..self.placeholders };
-            let mut steps = Explanation::from_reason(gate).commands_for(&placeholders);
+            let mut steps = Explanation::from_reason(gate).suggestions(&placeholders);
             // The gate's steps also offer `reject`, which would not start the release.
-            steps.retain(|step| plugin_verb(step) != Some("reject"));
+            steps.retain(|step| !step.is(NextStep::Reject));
             Some(steps)
         })
     }
@@ -184,18 +203,4 @@ pub fn stuck_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
         }
     }
     None
-}
-
-fn asks_to_publish(step: &str) -> bool {
-    step == PUBLISH || step == NO_DESTINATION
-}
-
-fn without_repeats(steps: Vec<String>) -> Vec<String> {
-    let mut distinct = Vec::new();
-    for step in steps {
-        if !distinct.contains(&step) {
-            distinct.push(step);
-        }
-    }
-    distinct
 }

@@ -2,16 +2,19 @@
 //! stored format.
 //!
 //! A run (an `Activation` in the status) also has an `initiator` and a `message`. Those are written
-//! for people and contain names that anybody can choose, so rules must not depend on them. They are
-//! read only for a run without a stored cause, which an earlier version of Belay or a pipeline
-//! began.
+//! for people and contain names that anybody can choose, so they cannot tell the cause. It is
+//! derived from them only for a run that has none stored, which an earlier version of Belay or a
+//! pipeline began. If somebody else has written the image, `initiator` is that field manager's
+//! name, and the rules about such writes do read it.
 
 use std::{borrow::Cow, collections::BTreeMap, ptr};
 
-use belay_api::{NamedValue as _, Release, annotations::AnnotationKey, release::Activation};
+use belay_api::{
+    NamedValue as _, Release, annotations::AnnotationKey, gates::Verdict, release::Activation,
+};
 use serde::{Deserialize, Serialize};
 
-use super::{History, condition, tag};
+use super::{History, condition, tag, verdict};
 use crate::stored;
 
 /// Why a run began.
@@ -132,6 +135,13 @@ impl History<'_> {
             self.began(release, run),
             Began::Update | Began::FirstPin | Began::Restore | Began::Repair
         )
+    }
+
+    /// Whether the run has become healthy, and began with an update or with an image that a person
+    /// had accepted.
+    pub(crate) fn is_healthy_update(&self, release: &Release, run: &Activation) -> bool {
+        verdict(run) == Some(Verdict::Healthy)
+            && matches!(self.began(release, run), Began::Update | Began::Accepted)
     }
 
     /// The field manager whose change of the image ended the run, if any.

@@ -8,7 +8,7 @@ use belay_api::{
     NamedValue as _, Release,
     conditions::{AVAILABLE, find},
     gates::Verdict,
-    reasons::{ActiveReason, HealthyReason},
+    reasons::{ActiveReason, HealthyReason, ReleaseReadyReason},
     release::{Activation, ContainerImage, Revision},
 };
 use jiff::Timestamp;
@@ -155,6 +155,11 @@ pub fn is_written_by_other(release: &Release) -> bool {
 /// Whether the last activation was judged healthy.
 pub fn is_healthy(release: &Release) -> bool {
     last_activation(release).and_then(verdict) == Some(Verdict::Healthy)
+}
+
+/// Whether the last activation is healthy, or has no replicas that could become so.
+pub(crate) fn has_finished_rollout(release: &Release) -> bool {
+    is_healthy(release) || reason(release, "Ready") == Some(ReleaseReadyReason::ScaledToZero)
 }
 
 /// Whether it had too few available pods after it had become healthy.

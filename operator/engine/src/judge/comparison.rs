@@ -2,12 +2,17 @@
 //!
 //! The pods that show who is to blame are soon gone, so Belay stores what it has seen of them.
 
-use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, reasons::AtFaultReason};
+use belay_api::{
+    AnnotationPrefix, Release, annotations::AnnotationKey, gates::Verdict, reasons::AtFaultReason,
+};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::PodSample;
-use crate::annotations::annotation;
+use crate::{
+    annotations::annotation,
+    history::{activations, next_ordinal, verdict},
+};
 
 /// How the pods of one run did, compared with those of the previous version.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +34,9 @@ pub struct Comparison {
     /// When the release's pods were gone, if the old pods were still failing then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release_gone: Option<Timestamp>,
+    /// Whether the release's containers had run and failed in an earlier try too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failed_before: bool,
 }
 
 impl Comparison {
@@ -39,13 +47,41 @@ impl Comparison {
         serde_json::from_str(text).ok()
     }
 
+    /// An empty comparison for a run. It takes the place of the Release's stored one, so it
+    /// remembers whether that was about an earlier failure. A run whose containers the cluster kept
+    /// from starting gets no comparison, and so does not count.
+    pub(crate) fn for_run(release: &Release, ordinal: i64, prefix: &AnnotationPrefix) -> Self {
+        let failed_before = Self::from_release(release, prefix).is_some_and(|stored| {
+            if stored.ordinal == ordinal {
+                stored.failed_before
+            } else {
+                stored.still_holds_at(release, ordinal)
+            }
+        });
+        Self { ordinal, failed_before, ..Self::default() }
+    }
+
+    /// Whether the Release's containers have run and failed in two tries, and it has not been
+    /// healthy since.
+    pub(crate) fn has_failed_twice(release: &Release, prefix: &AnnotationPrefix) -> bool {
+        let next_run = next_ordinal(activations(release));
+        Self::from_release(release, prefix)
+            .is_some_and(|stored| stored.failed_before && stored.still_holds_at(release, next_run))
+    }
+
+    /// Whether no healthy run before the one with this ordinal has disproved the compared failure.
+    fn still_holds_at(&self, release: &Release, ordinal: i64) -> bool {
+        // A crash loop is found to be worse before the verdict, so its own run may still become
+        // healthy. Any other finding about a healthy run is about a failure after the bake.
+        let first = if self.did_worse() { self.ordinal } else { self.ordinal.saturating_add(1) };
+        let mut runs =
+            activations(release).iter().filter(|run| (first..ordinal).contains(&run.ordinal));
+        runs.all(|run| verdict(run) != Some(Verdict::Healthy))
+    }
+
     pub fn to_annotation(&self) -> String {
         // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
-    }
-
-    pub(crate) fn is_final(&self) -> bool {
-        self.finding.is_some() && !self.provisional
     }
 
     pub(crate) fn did_worse(&self) -> bool {

@@ -108,7 +108,8 @@ fn last_uptime(container: &ContainerFacts) -> Option<SignedDuration> {
 }
 
 /// If pods are missing only because they are starting, the time at which the first is overdue.
-/// `served` is a time at which the workload was available, so an older pod is not starting.
+/// `served` is a time at which the workload was available. An older pod is starting only if it was
+/// not ready then either, as after a scale-up near the end of the bake.
 pub(crate) fn starting_until(
     observed: &[PodFacts],
     served: Timestamp,
@@ -120,12 +121,13 @@ pub(crate) fn starting_until(
     }
 
     // If all are Ready, the newest waits for `minReadySeconds`.
-    let newest = pods::new_pods(observed).map(|pod| pod.created).max();
-    let created = unready.map(|pod| pod.created).min().or(newest)?;
-    if created < served {
+    let newest = pods::new_pods(observed).max_by_key(|pod| pod.created);
+    let pod = unready.min_by_key(|pod| pod.created).or(newest)?;
+    let was_unready = !pod.ready && pod.ready_changed.is_none_or(|changed| changed < served);
+    if pod.created < served && !was_unready {
         return None;
     }
-    Some(time::after(created, deadline))
+    Some(time::after(pod.created, deadline))
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.

@@ -100,6 +100,11 @@ fn is_down(container: &ContainerFacts) -> bool {
 }
 
 impl PodFacts {
+    /// Whether one of its containers crashes or cannot start, and is not just unready.
+    pub(crate) fn has_container_down(&self) -> bool {
+        self.containers.iter().any(is_down)
+    }
+
     /// Whether it is unready or has restarted after `since`. Without a readiness probe, a pod is
     /// Ready between its crashes.
     pub(crate) fn is_failing(&self, since: Timestamp) -> bool {

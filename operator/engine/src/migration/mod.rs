@@ -103,16 +103,21 @@ pub struct Migration<'a> {
 
 /// The name of the Job for a version. All members of a group arrive at the same one.
 pub(crate) fn job_name(target: &TargetSettings, tag: &str, attempt: u32) -> String {
+    let first = first_job_name(target.target.as_str(), target.group.as_deref(), tag);
+    if attempt > 1 { format!("{first}-{attempt}") } else { first }
+}
+
+/// The name of the Job that first migrates to a version. Later attempts append their number.
+pub fn first_job_name(target: &str, group: Option<&str>, tag: &str) -> String {
     // The kind is hashed too, so that a group and a target of the same name get different Jobs.
-    let (kind, name) = match &target.group {
-        Some(group) => ("group", group.as_str()),
-        None => ("target", target.target.as_str()),
+    let (kind, name) = match group {
+        Some(group) => ("group", group),
+        None => ("target", target),
     };
     let hash = Signature::of(name, [(kind, tag)]);
 
     let stem = format!("{name:.MAX_STEM$}").replace('.', "-");
-    let retry = if attempt > 1 { format!("-{attempt}") } else { String::new() };
-    format!("{stem}{JOB_INFIX}{hash}{retry}")
+    format!("{stem}{JOB_INFIX}{hash}")
 }
 
 impl Migration<'_> {
@@ -169,7 +174,7 @@ impl Migration<'_> {
         if !job.is_owned_by_release {
             return MigrationStep::CannotStart(Message::with_advice(
                 format!("a Job {name} exists that Belay did not create"),
-                format!("to delete it: kubectl delete job {name} -n {}", self.namespace),
+                "delete that Job if nobody needs it",
             ));
         }
         if let Some(wait) = self.wait_for_earlier_pod(objects) {

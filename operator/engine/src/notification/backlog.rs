@@ -3,6 +3,8 @@
 //! A release of a whole fleet causes more events than fit into one message. A failure must not wait
 //! behind hundreds of successes, or be dropped for them.
 
+use std::{collections::BTreeSet, time::Duration};
+
 use super::{Event, urgent_flags};
 
 /// How many events can wait for one webhook.
@@ -12,19 +14,26 @@ const EVENTS_PER_MESSAGE: usize = 100;
 
 /// A bounded queue, oldest first.
 #[derive(Debug, Default)]
-pub struct Backlog(Vec<Event>);
+pub struct Backlog(Vec<Queued>);
+
+#[derive(Debug)]
+struct Queued {
+    event: Event,
+    /// When it must be sent. The caller chooses the moment from which all times count.
+    due: Duration,
+}
 
 impl Backlog {
     /// Adds an event. If the queue is full, drops and returns the oldest event that is good news,
     /// or else the oldest of all.
-    pub fn push(&mut self, event: Event) -> Option<Event> {
-        self.0.push(event);
+    pub fn push(&mut self, event: Event, due: Duration) -> Option<Event> {
+        self.0.push(Queued { event, due });
         if self.0.len() <= CAPACITY {
             return None;
         }
 
-        let oldest_good_news = self.0.iter().position(|event| event.kind.is_good_news());
-        Some(self.0.remove(oldest_good_news.unwrap_or(0)))
+        let oldest_good_news = self.0.iter().position(|queued| queued.event.kind.is_good_news());
+        Some(self.0.remove(oldest_good_news.unwrap_or(0)).event)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -34,20 +43,27 @@ impl Backlog {
     /// Removes and returns the events for the next message, oldest first. Problems are taken first,
     /// together with the earlier events of their targets, so that each target's events stay in
     /// order. Other good news fills any room that is left.
-    pub fn take_batch(&mut self) -> Vec<Event> {
-        let flags = urgent_flags(&self.0);
+    ///
+    /// The events of a target or a group stay in the queue until one of them is due.
+    pub fn take_batch(&mut self, now: Duration) -> Vec<Event> {
+        let due = self.0.iter().filter(|queued| queued.due <= now);
+        let subjects: BTreeSet<_> = due.map(|queued| queued.event.subject()).collect();
+        let ready: Vec<_> =
+            self.0.extract_if(.., |queued| subjects.contains(&queued.event.subject())).collect();
+
+        let flags = urgent_flags(ready.iter().map(|queued| &queued.event));
         let urgent_count = flags.iter().filter(|is_urgent| **is_urgent).count();
         let mut room_for_urgent = urgent_count.min(EVENTS_PER_MESSAGE);
         let mut room_for_others = EVENTS_PER_MESSAGE - room_for_urgent;
 
         let mut taken = Vec::new();
-        for (event, is_urgent) in std::mem::take(&mut self.0).into_iter().zip(flags) {
+        for (queued, is_urgent) in ready.into_iter().zip(flags) {
             let room = if is_urgent { &mut room_for_urgent } else { &mut room_for_others };
             if *room == 0 {
-                self.0.push(event);
+                self.0.push(queued);
             } else {
                 *room -= 1;
-                taken.push(event);
+                taken.push(queued.event);
             }
         }
         taken
@@ -59,15 +75,18 @@ mod tests {
     use super::*;
     use crate::notification::EventKind::{self, Failed, Succeeded};
 
+    const NOW: Duration = Duration::ZERO;
+
     fn filled(kind: EventKind, count: usize) -> Backlog {
-        Backlog((0..count).map(|number| Event::example(kind, &format!("t{number}"))).collect())
+        let events = (0..count).map(|number| Event::example(kind, &format!("t{number}")));
+        Backlog(events.map(|event| Queued { event, due: NOW }).collect())
     }
 
     #[test]
     fn a_failure_overtakes_waiting_successes() {
         let mut backlog = filled(Succeeded, 300);
-        assert_eq!(backlog.push(Event::example(Failed, "web")), None);
-        let messages = [(); 4].map(|()| backlog.take_batch());
+        assert_eq!(backlog.push(Event::example(Failed, "web"), NOW), None);
+        let messages = [(); 4].map(|()| backlog.take_batch(NOW));
         assert_eq!(messages.each_ref().map(Vec::len), [100, 100, 100, 1]);
         assert_eq!((&*messages[0][0].target, &*messages[0][99].target), ("t0", "web"));
         assert!(backlog.is_empty());
@@ -76,15 +95,27 @@ mod tests {
     #[test]
     fn a_failure_does_not_overtake_a_success_of_the_same_target() {
         let mut backlog = filled(Succeeded, 300);
-        backlog.push(Event::example(Failed, "t250"));
-        let of_target = backlog.take_batch().into_iter().filter(|event| event.target == "t250");
+        backlog.push(Event::example(Failed, "t250"), NOW);
+        let of_target = backlog.take_batch(NOW).into_iter().filter(|event| event.target == "t250");
         assert_eq!(of_target.map(|event| event.kind).collect::<Vec<_>>(), [Succeeded, Failed]);
+    }
+
+    #[test]
+    fn an_event_waits_until_it_or_another_of_its_target_is_due() {
+        let later = Duration::from_mins(1);
+        let mut backlog = Backlog::default();
+        for (target, due) in [("web", later), ("api", later), ("web", NOW)] {
+            backlog.push(Event::example(Failed, target), due);
+        }
+        assert_eq!([NOW, NOW, later].map(|now| backlog.take_batch(now).len()), [2, 0, 1]);
     }
 
     #[test]
     fn a_full_queue_drops_successes_first() {
         let dropped = |waiting, new| {
-            filled(waiting, CAPACITY).push(Event::example(new, "new")).map(|event| event.target)
+            filled(waiting, CAPACITY)
+                .push(Event::example(new, "new"), NOW)
+                .map(|event| event.target)
         };
         assert_eq!(dropped(Succeeded, Failed).as_deref(), Some("t0"));
         assert_eq!(dropped(Failed, Succeeded).as_deref(), Some("new"));

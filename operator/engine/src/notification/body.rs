@@ -1,15 +1,20 @@
 //! The body of a notification, in each of its formats.
 
-use std::{collections::BTreeMap, str::FromStr};
+use std::{collections::BTreeMap, str::FromStr, time::Duration};
 
 use belay_api::limits;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Event, teams, urgent_flags, wording::Line};
+use super::{Chat, Event, chat::Turn, teams, urgent_flags, wording::Line};
 
 /// The room that is kept for the cluster's name and for the line that counts the omitted events.
 const RESERVED_LENGTH: usize = 500;
+
+/// How long a chat waits for the end of a rollback, so that one line can tell the whole failure.
+const SEQUEL_DELAY: Duration = Duration::from_mins(1);
+/// How long a chat waits for the other members of a group to report the same.
+const GROUP_DELAY: Duration = Duration::from_secs(5);
 
 /// The format of the requests to a webhook.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,6 +46,20 @@ impl FromStr for Format {
 }
 
 impl Format {
+    /// How long an event may wait for others that belong into the same line.
+    pub fn delay_for(self, event: &Event) -> Duration {
+        let situation = &event.situation;
+        if self == Self::Full {
+            Duration::ZERO
+        } else if situation.has_sequel || !situation.members_behind.is_empty() {
+            SEQUEL_DELAY
+        } else if situation.group.is_some() {
+            GROUP_DELAY
+        } else {
+            Duration::ZERO
+        }
+    }
+
     /// The longest text of a message. Slack advises at most 4,000 characters. Discord, which gets
     /// the format `Text`, refuses more than 2,000. Teams refuses more than 28 kB, and a card is
     /// several times as long as its text.
@@ -70,35 +89,51 @@ pub enum NotificationBody<'a> {
 }
 
 impl<'a> NotificationBody<'a> {
-    pub fn new(format: Format, cluster: Option<&'a str>, events: &'a [Event]) -> Self {
+    /// Returns `None` if there is nothing to send, because the `chat` has heard all of it already.
+    pub fn new(
+        format: Format,
+        cluster: Option<&'a str>,
+        events: &'a [Event],
+        chat: &mut Chat,
+    ) -> Option<Self> {
+        let mut turns = chat.hear(events);
+        // The full format carries every event, and its receivers expect a text beside them.
+        if turns.is_empty() && format == Format::Full {
+            turns.extend(events.iter().cloned().map(Turn::new));
+        }
+        if turns.is_empty() {
+            return None;
+        }
+
         let limit = format.text_limit();
         let mut lines = Vec::from_iter(cluster.map(Line::for_cluster));
-        lines.extend(lines_within(limit, events));
+        lines.extend(lines_within(limit, &turns));
 
-        match format {
+        Some(match format {
             Format::Full => Self::Full { text: join_lines(&lines, limit), cluster, events },
             Format::Text => Self::Text { text: join_lines(&lines, limit) },
             Format::Teams => Self::Teams(teams::format_message(&lines)),
-        }
+        })
     }
 }
 
 /// A line for each event that fits, problems first, and then a line that counts the others.
-fn lines_within(limit: usize, events: &[Event]) -> Vec<Line> {
-    let mut ordered: Vec<_> = events.iter().zip(urgent_flags(events)).collect();
+fn lines_within(limit: usize, turns: &[Turn]) -> Vec<Line> {
+    let flags = urgent_flags(turns.iter().map(|turn| &turn.event));
+    let mut ordered: Vec<_> = turns.iter().zip(flags).collect();
     ordered.sort_by_key(|(_, is_urgent)| !is_urgent);
 
     let mut lines = Vec::new();
     let mut length = 0;
     let mut omitted = BTreeMap::new();
-    for (event, _) in ordered {
-        let line = Line::for_event(event);
+    for (turn, _) in ordered {
+        let line = Line::for_turn(turn);
         length += line.to_string().len() + "\n".len();
         // The first event is shown however long it is.
         if lines.is_empty() || length + RESERVED_LENGTH <= limit {
             lines.push(line);
         } else {
-            *omitted.entry(event.kind).or_default() += 1;
+            *omitted.entry(turn.event.kind).or_default() += 1;
         }
     }
 
@@ -127,7 +162,7 @@ mod tests {
         let cause = Some("app keeps crashing".to_owned());
         let events = [Event { cause, ..Event::example(EventKind::Failed, "web") }];
         assert_eq!(
-            json!(NotificationBody::new(Format::Full, Some("prod"), &events)),
+            json!(NotificationBody::new(Format::Full, Some("prod"), &events, &mut Chat::default())),
             json!({
                 "text": "Cluster `prod`:\n`shop/web` failed to update from `v1.0.0` to `v1.1.0`. \
                          Cause: `app keeps crashing`. Next: `kubectl release why web -n shop`",
@@ -150,7 +185,7 @@ mod tests {
             ..Event::example(EventKind::Failed, "web")
         }];
 
-        let body = json!(NotificationBody::new(Format::Full, None, &events));
+        let body = json!(NotificationBody::new(Format::Full, None, &events, &mut Chat::default()));
 
         assert_eq!(body["events"][0]["advice"], "raise the quota");
         assert_eq!(body["events"][0]["releaseNotes"], NOTES);
@@ -168,7 +203,7 @@ mod tests {
         let mut events = vec![Event::example(EventKind::Succeeded, "web"); 99];
         events.push(Event::example(EventKind::RolledBack, "api.eu"));
 
-        let body = json!(NotificationBody::new(Format::Full, None, &events));
+        let body = json!(NotificationBody::new(Format::Full, None, &events, &mut Chat::default()));
 
         let text = body["text"].as_str().unwrap();
         let lines: Vec<_> = text.lines().collect();
@@ -192,13 +227,16 @@ mod tests {
         ];
         events.extend(kinds.map(|kind| Event::example(kind, "web")));
 
-        let body = json!(NotificationBody::new(Format::Text, Some("prod"), &events));
+        let body =
+            json!(NotificationBody::new(Format::Text, Some("prod"), &events, &mut Chat::default()));
 
         let text = body["text"].as_str().unwrap();
         assert!(body.as_object().unwrap().len() == 1 && text.len() <= 2_000, "{body}");
         let lines: Vec<_> = text.lines().skip(1).take(4).collect();
-        let expected: Vec<_> =
-            events[60..].iter().map(|event| Line::for_event(event).text).collect();
+        let expected: Vec<_> = events[60..]
+            .iter()
+            .map(|event| Line::for_turn(&Turn::new(event.clone())).text)
+            .collect();
         assert_eq!(lines, expected);
     }
 
@@ -219,7 +257,12 @@ mod tests {
         });
 
         assert_eq!(
-            json!(NotificationBody::new(Format::Teams, Some("prod"), &events)),
+            json!(NotificationBody::new(
+                Format::Teams,
+                Some("prod"),
+                &events,
+                &mut Chat::default()
+            )),
             json!({
                 "type": "message",
                 "attachments": [{
@@ -249,7 +292,13 @@ mod tests {
     fn the_card_for_a_hundred_events_is_within_the_limit_of_teams() {
         let event = Event { cause: Some("x".to_owned()), ..Event::example(EventKind::Failed, "a") };
 
-        let body = json!(NotificationBody::new(Format::Teams, None, &vec![event; 100])).to_string();
+        let body = json!(NotificationBody::new(
+            Format::Teams,
+            None,
+            &vec![event; 100],
+            &mut Chat::default()
+        ))
+        .to_string();
 
         // The limit holds even if Teams counts two bytes for each character.
         assert!(2 * body.len() < 28_000 && body.contains("And more"), "{}", body.len());

@@ -3,8 +3,11 @@
 
 mod backlog;
 mod body;
+mod chat;
 mod link;
 pub mod news;
+mod setback;
+mod situation;
 mod teams;
 mod wording;
 
@@ -16,7 +19,9 @@ use serde::{Deserialize, Serialize, de::IntoDeserializer as _};
 pub use self::{
     backlog::Backlog,
     body::{Format, NotificationBody, UnknownFormat},
+    chat::Chat,
     link::GithubSite,
+    situation::{Outlook, Situation},
 };
 
 /// Something that happened to a target. Receivers parse these fields, so fields may be added but
@@ -50,6 +55,27 @@ pub struct Event {
     /// The address of the release notes of `to`.
     #[serde(rename = "releaseNotes", skip_serializing_if = "Option::is_none")]
     pub release_notes: Option<String>,
+    #[serde(skip)]
+    pub situation: Situation,
+}
+
+/// Whom a chat hears about: a target, or a whole group.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Subject {
+    namespace: String,
+    name: String,
+    is_group: bool,
+}
+
+impl Event {
+    fn subject(&self) -> Subject {
+        let group = self.situation.group.as_ref();
+        Subject {
+            namespace: self.namespace.clone(),
+            name: group.unwrap_or(&self.target).clone(),
+            is_group: group.is_some(),
+        }
+    }
 }
 
 /// The type of an event. A message counts the events that it omits in this order.
@@ -126,17 +152,16 @@ impl Subscription {
 }
 
 /// For each event, whether it is sent before good news. That is so if it is a problem, or if its
-/// target has a later event that is a problem. The second rule keeps each target's events in
+/// subject has a later event that is a problem. The second rule keeps each subject's events in
 /// chronological order.
-fn urgent_flags(events: &[Event]) -> Vec<bool> {
-    let mut troubled_targets = BTreeSet::new();
+fn urgent_flags<'e>(events: impl DoubleEndedIterator<Item = &'e Event>) -> Vec<bool> {
+    let mut troubled = BTreeSet::new();
     let mut flags = Vec::new();
-    for event in events.iter().rev() {
-        let target = (&event.namespace, &event.target);
+    for event in events.rev() {
         if !event.kind.is_good_news() {
-            troubled_targets.insert(target);
+            troubled.insert(event.subject());
         }
-        flags.push(troubled_targets.contains(&target));
+        flags.push(troubled.contains(&event.subject()));
     }
 
     flags.reverse();
@@ -160,6 +185,7 @@ impl Event {
             advice: None,
             next: format!("kubectl release why {target} -n shop"),
             release_notes: None,
+            situation: Situation::default(),
         }
     }
 }

@@ -5,9 +5,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use belay_api::{NamedValue as _, target::Gate};
+use belay_api::{Duration, NamedValue as _, target::Gate};
+use jiff::Timestamp;
 
-use super::{Event, EventKind};
+use super::{Event, EventKind, Outlook, chat::Turn};
 use crate::text;
 
 /// The longest value that is shown. It is longer than any command that an event suggests.
@@ -26,17 +27,34 @@ impl Line {
         Self { text: format!("Cluster {}:", format_code(name)), release_notes: None }
     }
 
-    pub(super) fn for_event(event: &Event) -> Self {
-        let target = format_code(&format!("{}/{}", event.namespace, event.target));
-        let cause = phrase(". Cause:", event.cause.as_deref());
-        let next = match &event.advice {
-            Some(advice) => format!("{advice}. Details: {}", format_command(&event.next)),
-            None => format_command(&event.next),
-        };
-        Self {
-            text: format!("{target} {}{cause}. Next: {next}", describe_event(event)),
-            release_notes: event.release_notes.clone(),
+    pub(super) fn for_turn(turn: &Turn) -> Self {
+        let event = &turn.event;
+        let mut sentences = vec![format!("{} {}", describe_subject(turn), describe_event(event))];
+        if !turn.others.is_empty() {
+            sentences.push(format!("The same goes for {}", format_code(&turn.others.join(", "))));
         }
+        sentences
+            .extend(event.cause.as_ref().map(|cause| format!("Cause: {}", format_code(cause))));
+        sentences.extend(describe_pods(event));
+        if event.kind == EventKind::Crashing {
+            sentences
+                .push("The update fails unless its pods recover before the deadline".to_owned());
+        }
+        if event.situation.is_rolling_back
+            && matches!(event.kind, EventKind::Failed | EventKind::Blocked)
+        {
+            sentences.push("Belay is rolling back".to_owned());
+        }
+        if let Some((version, outlook)) = &turn.outlook {
+            sentences.push(describe_outlook(version, *outlook, event.timestamp));
+        }
+
+        let command = format_command(&event.next);
+        sentences.push(match &event.advice {
+            Some(advice) => format!("Next: {advice}. Details: {command}"),
+            None => format!("Next: {command}"),
+        });
+        Self { text: sentences.join(". "), release_notes: event.release_notes.clone() }
     }
 
     /// Counts the events for which the message has no room.
@@ -57,6 +75,40 @@ impl fmt::Display for Line {
             Some(url) => write!(f, "{}. Release notes: {url}", self.text),
             None => f.write_str(&self.text),
         }
+    }
+}
+
+fn describe_subject(turn: &Turn) -> String {
+    let Event { namespace, target, situation, .. } = &turn.event;
+    let target = format_code(&format!("{namespace}/{target}"));
+    match &situation.group {
+        Some(group) if turn.is_about_group => {
+            format!("The group {}", format_code(&format!("{namespace}/{group}")))
+        }
+        Some(group) => format!("{target} of the group {}", format_code(group)),
+        None => target,
+    }
+}
+
+fn describe_pods(event: &Event) -> Option<String> {
+    if event.situation.is_down {
+        return Some("Too few pods serve".to_owned());
+    }
+    Some(format!("{} serves", format_code(event.situation.serving.as_ref()?)))
+}
+
+fn describe_outlook(version: &str, outlook: Outlook, now: Timestamp) -> String {
+    let version = format_code(version);
+    match outlook {
+        Outlook::Retry(time) => {
+            let seconds = u64::try_from(time.duration_since(now).as_secs()).unwrap_or_default();
+            let wait = Duration::from_secs(seconds.next_multiple_of(60).max(60));
+            format!("Belay tries {version} again in {wait}, at {}", time.strftime("%H:%M UTC"))
+        }
+        Outlook::NeedsPerson => {
+            format!("Belay does not try {version} again until a person allows it")
+        }
+        Outlook::Blocked => format!("{version} stays blocked"),
     }
 }
 
@@ -171,6 +223,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+    use crate::notification::Situation;
 
     #[rstest]
     #[case("v1.2.3-rc.1+b_7", "`v1.2.3-rc.1+b_7`")]
@@ -205,10 +258,20 @@ mod tests {
                 from: Some(value.to_owned()),
                 to: Some(value.to_owned()),
                 cause: Some(value.to_owned()),
+                situation: Situation {
+                    group: Some(value.to_owned()),
+                    serving: Some(value.to_owned()),
+                    ..Situation::default()
+                },
                 ..Event::example(EventKind::Failed, value)
             };
+            let turn = |value: &str| Turn {
+                others: vec![value.to_owned()],
+                outlook: Some((value.to_owned(), Outlook::Blocked)),
+                ..Turn::new(event(value))
+            };
             let text = |value: &str| {
-                format!("{} {}", Line::for_cluster(value), Line::for_event(&event(value)))
+                format!("{} {}", Line::for_cluster(value), Line::for_turn(&turn(value)))
             };
             let outside = |text: &str| text.split('`').step_by(2).collect::<String>();
             let shown = text(&value);

@@ -156,4 +156,6 @@ pub struct Limitations {
     /// Whether nodes cannot be read, so that images' platforms are not checked.
     #[serde(rename = "noPlatforms")]
     pub cannot_read_nodes: bool,
+    /// Whether the API server has refused the last read of the workload's pull secrets.
+    pub cannot_read_pull_secrets: bool,
 }

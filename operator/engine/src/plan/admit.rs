@@ -198,11 +198,9 @@ fn opt_in_message(target: &Target<'_>) -> Option<Message> {
         return None;
     }
 
-    let hold = target.plugin_command("hold");
-    let resume = target.plugin_command("resume");
     Some(Message::with_advice(
         format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
-        format!("to update all of them now: {hold}, then {resume}"),
+        "to update all of them now, hold the target and then resume it",
     ))
 }
 

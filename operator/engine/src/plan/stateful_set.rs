@@ -64,9 +64,9 @@ pub(super) fn check(
         findings.wake(overdue);
     } else {
         let names: Vec<_> = stuck.iter().take(MAX_NAMED_PODS).map(|pod| &*pod.name).collect();
-        let message = Message::with_advice(
+        let message = Message::with_command(
             "the StatefulSet does not replace an unready pod of its previous template",
-            format!("run: kubectl delete pod {} -n {}", names.join(" "), target.observed.namespace),
+            format!("kubectl delete pod {} -n {}", names.join(" "), target.observed.namespace),
         );
         findings.stall(Stall::StuckPod, message);
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{annotations::Approval, shell::quote, target::Gate};
+use belay_api::{annotations::Approval, target::Gate};
 
 use super::{
     Selection,
@@ -68,11 +68,7 @@ impl Gates<'_> {
         let reason = approval
             .and_then(|approval| approval.void_reason.as_deref())
             .unwrap_or("it needs an approval");
-        Some(format!(
-            "{reason}; run: {} {}",
-            self.command("approve"),
-            quote(&candidate.release.tag)
-        ))
+        Some(reason.to_owned())
     }
 
     pub(super) fn check_window(

@@ -7,8 +7,7 @@
 use std::{cell::OnceCell, cmp::Ordering};
 
 use belay_api::{
-    annotations::AnnotationKey, gates::WaitReason, limits, reasons::BlockedReason, shell::quote,
-    target::Gate,
+    annotations::AnnotationKey, gates::WaitReason, limits, reasons::BlockedReason, target::Gate,
 };
 use jiff::{SignedDuration, Timestamp, Zoned};
 
@@ -18,7 +17,7 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
-    block::{Block, NEEDS_PERSON},
+    block::Block,
     time,
     version::{Rank, TagPattern, Version, suffix},
 };
@@ -175,16 +174,9 @@ impl Gates<'_> {
         self.context.prefix.key(annotation)
     }
 
-    /// A command of the plugin for this target.
-    pub(super) fn command(&self, verb: &str) -> String {
-        let namespace = self.context.namespace.map(|name| format!(" -n {name}"));
-        format!("kubectl release {verb} {}{}", self.settings.target, namespace.unwrap_or_default())
-    }
-
-    /// The command with which a person tells Belay to deploy a tag that it would otherwise pass
-    /// over.
-    pub(super) fn allow_command(&self, candidate: &Ranked<'_>) -> String {
-        format!("{} --allow {}", self.command("resume"), quote(&candidate.release.tag))
+    /// How a person tells Belay to deploy a tag that it would otherwise pass over.
+    pub(super) fn how_to_allow(&self, candidate: &Ranked<'_>) -> String {
+        format!("set {} to {}", self.key(AnnotationKey::Allow), candidate.release.tag)
     }
 
     /// The running release's tag, or else the image's.
@@ -468,8 +460,10 @@ fn describe_block(block: &Block) -> String {
         BlockedReason::RolledBackByHelm => format!("rolled back{to} by Helm"),
         BlockedReason::RolledBackByPerson => format!("rolled back{to} by hand"),
         BlockedReason::Superseded => format!("interrupted by a Rollback{to}"),
-        _ if block.needs_person() => format!("it failed and is not at fault{back}; {NEEDS_PERSON}"),
-        BlockedReason::BlockedTemporarily => format!("blocked for a while{back}"),
+        BlockedReason::BlockedTemporarily => {
+            let next = block.why_needs_person().unwrap_or("Belay will try it again");
+            format!("it failed, but may not be at fault{back}; {next}")
+        }
         _ => "was blocked".to_owned(),
     }
 }

@@ -67,9 +67,9 @@ impl Gates<'_> {
         if difference == Difference::Scheme {
             format!(
                 "it is numbered differently from {running}, which runs: a date follows only a \
-                 date; exclude it with {}, or to follow it: {}",
+                 date; exclude it with {}, or to follow it, {}",
                 self.key(AnnotationKey::Range),
-                self.allow_command(candidate)
+                self.how_to_allow(candidate)
             )
         } else if versions.is_some_and(|(version, running)| version.may_be_build_of(running)) {
             format!(

@@ -30,8 +30,6 @@ pub struct SelectionContext<'a> {
     pub releases: &'a Versions,
     /// The prefix for messages that name an annotation.
     pub prefix: &'a AnnotationPrefix,
-    /// The namespace for the commands in messages. It is `None` without a cluster.
-    pub namespace: Option<&'a str>,
     pub running: RunningImage<'a>,
     /// The target's blocks, including expired ones.
     pub blocks: &'a [Block],
@@ -175,9 +173,9 @@ fn refuse_ties(ranked: &[Ranked<'_>], refusals: &mut [Option<GateRefusal>], gate
         let Some((_, rival)) = rival else { continue };
 
         let message = format!(
-            "only its commit differs from {}, so either may be the later one; to run it: {}",
+            "only its commit differs from {}, so either may be the later one; to run it, {}",
             rival.release.tag,
-            gates.allow_command(tied)
+            gates.how_to_allow(tied)
         );
         let refusal = GateRefusal::new(Gate::Pattern, message).with_concern(Concern::MayBeNewer);
         refusals[*index] = Some(refusal);

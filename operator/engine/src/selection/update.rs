@@ -41,7 +41,6 @@ pub fn has_update(
     let context = SelectionContext {
         releases,
         prefix: &settings.prefix,
-        namespace: None,
         running: RunningImage {
             release_tag: pinned_version.as_deref(),
             image_tag: live.as_ref().and_then(ImageRef::tag),

@@ -17,7 +17,7 @@ use super::{WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
-        LiveContainer, ParsedAnnotations, parse_annotations,
+        LiveContainer, ParsedAnnotations, is_interactive_tool, parse_annotations,
     },
     intent::Precondition,
     judge::RolloutFacts,
@@ -107,12 +107,6 @@ pub struct Undo {
 }
 
 impl Undo {
-    /// Whether an update by this field manager is an undo. The commands that edit annotations have
-    /// managers of their own, such as `kubectl-annotate`, while an undo has the program's name.
-    pub fn is_made_by(manager: &str) -> bool {
-        matches!(manager.trim_end_matches(".exe"), "kubectl" | "oc" | "k9s")
-    }
-
     /// Finds the last undo. `prefix` is the prefix of Belay's annotations, with its slash.
     fn find(object: &WorkloadObject, ownership: &Ownership, prefix: &str) -> Option<Self> {
         // The undo of a StatefulSet changes only its pod template.
@@ -123,7 +117,7 @@ impl Undo {
         let undos = ownership.entries().filter(|entry| {
             entry.operation() == Operation::Update
                 && entry.subresource().is_empty()
-                && Self::is_made_by(entry.manager())
+                && is_interactive_tool(entry.manager())
         });
         let entry = undos.max_by_key(|entry| entry.time())?;
 

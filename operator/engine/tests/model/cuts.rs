@@ -7,12 +7,14 @@ use rstest::rstest;
 
 use crate::{
     keda::ScaledObject,
+    namespace::HOUR,
     operator::{Crash, Effects},
     scenarios::{ready, verdict, work, world},
     world::{Person, World, image},
 };
 
 const FAILS: &str = "1.4.7";
+const MAX_STEPS: usize = 3_000;
 
 /// Returns its argument. It only adds `exhaustive` to the test's name, as
 /// `belay_testkit::exhaustive` does.
@@ -124,40 +126,76 @@ fn cut_in(world: &mut World, cut: Cut) {
     }
 }
 
-/// Runs a scenario to its end, with an optional interruption at one reconcile. Returns the number
-/// of reconciles.
-fn run_story(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result<u32, String> {
-    let end = world.now + 2 * 3_600;
-    let mut has_acted = false;
-    let mut back = i64::MAX;
-    for iteration in 0..3_000 {
+/// A scenario on its way. A copy can go on differently, without repeating the steps so far.
+#[derive(Clone)]
+struct Run {
+    world: World,
+    story: Story,
+    end: i64,
+    has_person_acted: bool,
+    keda_returns: i64,
+}
+
+impl Run {
+    fn new(world: World, story: Story, seconds: i64) -> Self {
+        let end = world.now + seconds;
+        Self { world, story, end, has_person_acted: false, keda_returns: i64::MAX }
+    }
+
+    /// Plays one reconcile. Returns whether the scenario goes on.
+    fn step(&mut self, cut: Option<Cut>) -> Result<bool, String> {
+        let world = &mut self.world;
         let moved = tick(world);
-        if !has_acted && is_active(world, FAILS) {
-            has_acted = true;
-            person_acts(world, story);
+        if !self.has_person_acted && is_active(world, FAILS) {
+            self.has_person_acted = true;
+            person_acts(world, self.story);
         }
-        let now = cut.filter(|(at, _)| *at == iteration).map(|(_, cut)| cut);
-        if let Some(cut) = now {
+        if let Some(cut) = cut {
             cut_in(world, cut);
             if cut == Cut::KedaRestarts {
-                back = world.now + 40;
+                self.keda_returns = world.now + 40;
             }
         }
-        let is_keda_back = world.now >= back && std::mem::take(&mut world.keda.is_down);
-        let crash = match now {
+
+        let is_keda_back =
+            world.now >= self.keda_returns && std::mem::take(&mut world.keda.is_down);
+        let crash = match cut {
             Some(Cut::Crash(crash)) => crash,
             _ => Crash::Never,
         };
         let (effects, plan) = world.reconcile(crash)?;
-        if moved || is_keda_back || effects != Effects::default() || now.is_some() {
-            continue;
+        if moved || is_keda_back || effects != Effects::default() || cut.is_some() {
+            return Ok(true);
         }
-        match next(&plan, world.now, back).filter(|next| *next <= end) {
-            Some(next) => world.now = next,
-            None => return Ok(iteration),
-        }
+
+        let wake = next(&plan, world.now, self.keda_returns).filter(|wake| *wake <= self.end);
+        world.now = wake.unwrap_or(world.now);
+        Ok(wake.is_some())
     }
-    Err("it does not end".to_owned())
+
+    /// Plays the rest, with an optional interruption at the next reconcile.
+    fn finish(mut self, mut cut: Option<Cut>) -> Result<World, String> {
+        for _ in 0..MAX_STEPS {
+            if !self.step(cut.take())? {
+                return Ok(self.world);
+            }
+        }
+        Err("it does not end".to_owned())
+    }
+}
+
+/// Plays a scenario without an interruption, and returns its state before each reconcile.
+fn every_moment(story: Story, mode: Option<&str>, seconds: i64) -> Vec<Run> {
+    let mut run = Run::new(begin(story, mode), story, seconds);
+    let mut moments = vec![run.clone()];
+    while run.step(None).unwrap() {
+        assert!(moments.len() < MAX_STEPS, "it does not end");
+        moments.push(run.clone());
+    }
+
+    check_outcome(&run.world, story).unwrap();
+    assert!(run.world.coverage.contains_key("step ClaimPause"));
+    moments
 }
 
 /// Whether the operator has recorded this version as active.
@@ -232,14 +270,8 @@ fn a_rollout_that_is_interrupted_anywhere_ends_the_same_and_leaves_no_pause(
     )]
     cut: Cut,
 ) {
-    let mut reference = begin(story, mode);
-    let reconciles = run_story(&mut reference, story, None).unwrap();
-    check_outcome(&reference, story).unwrap();
-    assert!(reference.coverage.contains_key("step ClaimPause"));
-    for at in 0..=reconciles {
-        let mut world = begin(story, mode);
-        let end = run_story(&mut world, story, Some((at, cut)))
-            .and_then(|_| check_outcome(&world, story));
+    for (at, run) in every_moment(story, mode, 2 * HOUR).into_iter().enumerate() {
+        let end = run.finish(Some(cut)).and_then(|world| check_outcome(&world, story));
         assert_eq!(end, Ok(()), "{story:?} {mode:?} {cut:?} at {at}");
     }
 }
@@ -252,11 +284,8 @@ fn without_keda_an_update_continues_by_default_and_a_rollback_always_does(
     #[values(Cut::KedaDown, Cut::Deleted, Cut::PointedElsewhere)] cut: Cut,
     #[values(None, Some("scale-in"))] mode: Option<&str>,
 ) {
-    let mut reference = begin(story, mode);
-    let reconciles = run_story(&mut reference, story, None).unwrap();
-    for at in 0..=reconciles {
-        let mut world = begin(story, mode);
-        run_story(&mut world, story, Some((at, cut))).unwrap();
+    for (at, run) in every_moment(story, mode, HOUR / 4).into_iter().enumerate() {
+        let mut world = run.finish(Some(cut)).unwrap();
         let waits = world.coverage.contains_key("Progressing CouldNotFreeze");
         assert!(mode.is_some() || !waits, "{story:?} {cut:?} at {at}");
         // Undo the interruption: KEDA or the ScaledObject comes back.
@@ -271,7 +300,9 @@ fn without_keda_an_update_continues_by_default_and_a_rollback_always_does(
             Some(_) => {}
             None => world.keda.objects = vec![ScaledObject::new("web", 9)],
         }
-        let end = run_story(&mut world, story, None).and_then(|_| check_outcome(&world, story));
+        let end = Run::new(world, story, 2 * HOUR)
+            .finish(None)
+            .and_then(|world| check_outcome(&world, story));
         assert_eq!(end, Ok(()), "{story:?} {mode:?} {cut:?} at {at}");
     }
 }

@@ -50,7 +50,7 @@ impl Group {
         Self::with(|_| {})
     }
 
-    fn with(change: impl FnMut(&mut World)) -> Self {
+    pub(crate) fn with(change: impl FnMut(&mut World)) -> Self {
         let mut members = vec![
             member("web", WorkloadKind::Deployment),
             member("jobs", WorkloadKind::Deployment),
@@ -500,7 +500,7 @@ fn a_group_takes_the_highest_version_that_admission_accepts_for_all(
     group.end_jobs(true);
     group.work(10).unwrap();
     assert_eq!(group.versions(), [expected, expected, "1.0.0"]);
-    group.work(3_600).unwrap();
+    group.work(600).unwrap();
     assert_eq!(group.versions(), [expected; 3]);
     assert_eq!(group.jobs.started.len(), usize::from(migrates && expected != "1.0.0"));
 

@@ -12,7 +12,7 @@ use belay_engine::{
 
 use crate::world::{START, at, number_of};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Jobs {
     /// The images of the template's containers.
     pub(crate) template: Vec<String>,

@@ -165,7 +165,7 @@ impl ScaledObject {
 }
 
 /// KEDA's state, and the faults that affect access to it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Keda {
     pub(crate) objects: Vec<ScaledObject>,
     pub(crate) is_absent: bool,

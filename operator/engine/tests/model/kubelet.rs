@@ -22,6 +22,8 @@ const MAX_CRASHES: i32 = 6;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Application {
     pub(crate) has_no_probe: bool,
+    /// Only a proxy has the probe, which reaches the application through it.
+    pub(crate) has_proxy: bool,
     pub(crate) start_seconds: i64,
     pub(crate) stop_seconds: i64,
 }
@@ -79,6 +81,7 @@ pub(crate) struct Pod {
     pub(crate) waiting: Option<&'static str>,
     pub(crate) restarts: i32,
     pub(crate) has_node: bool,
+    pub(crate) has_proxy: bool,
     /// Since when an outage or a wrong setting has kept it from working.
     pub(crate) troubled_since: Option<i64>,
     /// How often it has crashed in a row without a probe.
@@ -131,11 +134,19 @@ impl Pod {
             container.waiting = Some(CRASH.to_owned());
         }
 
+        let mut containers = Vec::new();
+        if self.has_proxy && running {
+            let name = "front".parse().unwrap();
+            containers.push(ContainerFacts { name, ..container.clone() });
+            container.ready = true;
+        }
+        containers.push(container);
+
         PodFacts {
             started: Some(at(self.created)),
             ready: self.ready,
             ready_changed: Some(at(self.ready_changed.unwrap_or(self.created))),
-            containers: vec![container],
+            containers,
             ..pending
         }
     }
@@ -143,6 +154,7 @@ impl Pod {
     /// Takes one step towards `fault`, or towards Ready if there is none.
     fn advance(&mut self, fault: Option<&'static str>, application: Application, now: i64) {
         self.due = None;
+        self.has_proxy = application.has_proxy;
         match fault {
             None => {
                 self.crashes = 0;

@@ -6,16 +6,19 @@
 //! stalls are removed, and one more release must reach every workload.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
-//! the number of sequences (30 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
+//! the number of sequences (4 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
 //! `BELAY_MODEL_FIRST=N` the first seed. `BELAY_MODEL_CALM=1` leaves out outages and slow pods.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod accidents;
 mod actors;
+mod chat;
 mod cuts;
 mod deployment;
 mod digests;
+#[path = "../common/events.rs"]
+mod events;
 mod group;
 mod jobs;
 mod keda;
@@ -47,7 +50,7 @@ use belay_engine::plan::{ApplyReason, IntendedImage, Intent, Precondition};
 use random::{Feature, Sequence};
 use world::World;
 
-const FEW_SEQUENCES: u64 = 30;
+const FEW_SEQUENCES: u64 = 4;
 const SEQUENCES: u64 = 300;
 const MANY_SEQUENCES: u64 = 20_000;
 const MAX_FAILURES: usize = 50;
@@ -117,6 +120,10 @@ const RARE_COVERAGE: &[&str] = &[
 #[expect(clippy::disallowed_methods, reason = "a long run chooses its seeds")]
 fn number_from_env(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
+}
+
+fn sequence_count() -> u64 {
+    number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES)
 }
 
 /// The combined results of many sequences.
@@ -189,7 +196,7 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_verbose: bool) -> Totals {
 #[test]
 fn random_sequences_keep_the_rules_and_come_to_rest() {
     let only_seed = number_from_env("BELAY_MODEL_SEED");
-    let sequences = number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES);
+    let sequences = sequence_count();
     let first = number_from_env("BELAY_MODEL_FIRST").unwrap_or(1);
     let seeds = only_seed.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
 
@@ -216,6 +223,8 @@ fn random_sequences_keep_the_rules_and_come_to_rest() {
 
 /// Long runs have found faults with these seeds, which the first `SEQUENCES` do not reach. If a
 /// change makes sequences draw differently, these seeds no longer reproduce those faults.
+///
+/// CI plays all of them, and a run with fewer sequences only the first ones.
 #[test]
 fn rare_faults_stay_fixed() {
     let seeds = [
@@ -223,14 +232,16 @@ fn rare_faults_stay_fixed() {
         10094, 16854, 17053, 18043, 18622, 30933, 32883, 38639, 57222, 62952, 65115, 135_086,
         153_319, 169_098, 171_955,
     ];
-    for seed in seeds {
+    let limit = usize::try_from(sequence_count()).unwrap();
+    for seed in seeds.into_iter().take(limit) {
         assert_eq!(
             Sequence::new(seed, true, false).run(),
             Ok(()),
             "BELAY_MODEL_CALM=1 BELAY_MODEL_SEED={seed}"
         );
     }
-    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 11751, 12797, 18620] {
+    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 11751, 12797, 18620].into_iter().take(limit)
+    {
         assert_eq!(Sequence::new(seed, false, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
     }
 }

@@ -9,6 +9,7 @@ use belay_engine::{
 };
 
 use crate::{
+    chat::Channel,
     digests::version_in,
     jobs::Jobs,
     kubelet::{Outage, WRONG_SETTING},
@@ -31,6 +32,8 @@ pub(crate) struct Namespace {
     pub(crate) applied: Vec<String>,
     pub(crate) ledger: Ledger,
     pub(crate) group: Arc<Group>,
+    /// Only the tests that read the chat have one.
+    pub(crate) chat: Option<Channel>,
 }
 
 fn peer(world: &World) -> Peer {
@@ -281,7 +284,11 @@ impl Namespace {
                     if !self.members[index].settle() && due[index] > now {
                         break;
                     }
+                    let before = self.chat.is_some().then(|| self.members[index].observed.clone());
                     let (effects, plan) = self.reconcile(index, Crash::Never)?;
+                    if let (Some(chat), Some(before)) = (&mut self.chat, before) {
+                        chat.record(&before, &self.members[index], &plan);
+                    }
                     if effects.wrote {
                         last_write = now;
                         idle_wakes = 0;

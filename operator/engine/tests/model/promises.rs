@@ -51,7 +51,7 @@ pub(crate) struct Ledger {
 }
 
 /// What happened to one target.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Past {
     /// The versions that led to the running one, oldest first. A rollback shortens this list.
     history: Vec<String>,

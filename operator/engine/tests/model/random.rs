@@ -227,6 +227,7 @@ impl Sequence {
         world.deployment.kind = kind;
         world.deployment.reports_progress = kind != WorkloadKind::StatefulSet;
         world.deployment.application = Application {
+            has_proxy: false,
             has_no_probe: self.has(Feature::NoProbe),
             start_seconds: if self.has(Feature::SlowStart) {
                 80

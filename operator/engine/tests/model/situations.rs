@@ -43,7 +43,7 @@ enum Blocked {
     Never,
     Ended,
     Lasts,
-    /// The release is not to blame, but another try would take the workload down.
+    /// The release may not be to blame, but another try could take the workload down.
     AsksPerson,
 }
 
@@ -210,14 +210,6 @@ struct End(Serves, Blocked, usize);
     End(Old, AsksPerson, 1),
     End(Old, AsksPerson, 1)
 )]
-#[case::outage_at_four_tries(
-    outage_at_four_tries,
-    RollingUpdate,
-    ANY_SIZE,
-    PROBE,
-    End(New, Ended, 4),
-    End(Old, Lasts, 4)
-)]
 #[case::typo_in_rollout(
     typo_in_rollout,
     RollingUpdate,
@@ -234,6 +226,25 @@ struct End(Serves, Blocked, usize);
     PROBE,
     End(Old, AsksPerson, 1),
     End(Old, AsksPerson, 1)
+)]
+// An excuse works once.
+#[case::outage_at_two_tries(
+    outage_at_two_tries,
+    RollingUpdate,
+    ANY_SIZE,
+    PROBE,
+    End(Old, AsksPerson, 2),
+    End(Old, AsksPerson, 2)
+)]
+#[case::overload(overload, RollingUpdate, &[2], PROBE, End(New, Never, 0), End(Old, AsksPerson, 2))]
+// A sidecar that is only unready is no excuse while the old pods serve.
+#[case::probe_on_proxy(
+    probe_on_proxy,
+    RollingUpdate,
+    ANY_SIZE,
+    PROBE,
+    End(New, Never, 0),
+    End(Old, Lasts, 0)
 )]
 // A version that crashes neither excuses the release nor is a destination for a rollback.
 #[case::previous_crashes(
@@ -449,12 +460,37 @@ fn outage_in_rollout(play: &mut Play) {
     play.outage(Outage::Crash, 200);
 }
 
-fn outage_at_four_tries(play: &mut Play) {
+fn outage_at_two_tries(play: &mut Play) {
     play.release();
-    for _ in 0..4 {
+    for _ in 0..2 {
         play.wait_for_image(NEW, 12 * HOUR);
         play.outage(Outage::Crash, 200);
     }
+}
+
+/// A bad release cannot bear the traffic. Its pods turn unready, and recover without traffic.
+fn overload(play: &mut Play) {
+    play.web().deployment.application.start_seconds = 20;
+    play.shop.publish(NEW);
+    play.wait(0);
+    if !play.is_bad {
+        return;
+    }
+
+    for _ in 0..4 {
+        play.wait_for_image(NEW, 12 * HOUR);
+        play.wait(75);
+        play.have_outage(LocalFault::Image(image(NEW), Outage::FailProbe), 45);
+    }
+}
+
+/// A bad release runs but never answers, so only the proxy in front of it is unready.
+fn probe_on_proxy(play: &mut Play) {
+    play.web().deployment.application.has_proxy = true;
+    if play.is_bad {
+        play.web().local_faults.push(LocalFault::Image(image(NEW), Outage::FailProbe));
+    }
+    play.shop.publish(NEW);
 }
 
 /// A setting that breaks every version comes right after the update, and stays past the deadline.
@@ -549,8 +585,12 @@ impl Play {
         web.scale_to(replicas);
         web.settle();
         web.deployment.rollouts.strategy = Some(strategy);
-        web.deployment.application =
-            Application { has_no_probe: !has_probe, start_seconds: 2, stop_seconds: 3 };
+        web.deployment.application = Application {
+            has_proxy: false,
+            has_no_probe: !has_probe,
+            start_seconds: 2,
+            stop_seconds: 3,
+        };
 
         let mut play =
             Self { shop: Namespace { members: vec![web], ..Namespace::default() }, is_bad };

@@ -12,8 +12,9 @@ use crate::{
     world::{World, image},
 };
 
-const PROBED: Application = Application { has_no_probe: false, start_seconds: 0, stop_seconds: 0 };
-const NO_PROBE: Application = Application { has_no_probe: true, ..PROBED };
+const PROBED: Application =
+    Application { has_proxy: false, has_no_probe: false, start_seconds: 0, stop_seconds: 0 };
+const NO_PROBE: Application = Application { has_proxy: false, has_no_probe: true, ..PROBED };
 
 impl Namespace {
     /// 1.0.0 is proven, and the update to `version` began ten seconds ago.

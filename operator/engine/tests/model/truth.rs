@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// What is true of the versions on one target.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Truth {
     /// The versions whose image has made a pod fail.
     pub(crate) bad: BTreeSet<String>,

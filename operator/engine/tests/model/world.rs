@@ -59,6 +59,7 @@ pub(crate) fn mirrored(image: &str) -> String {
 }
 
 /// A seeded pseudorandom number generator.
+#[derive(Clone)]
 pub(crate) struct Rng(u64);
 
 impl Rng {
@@ -87,6 +88,7 @@ impl Rng {
 }
 
 /// One workload with its pods, its source, its registry and the operator that follows it.
+#[derive(Clone)]
 pub(crate) struct World {
     pub(crate) rng: Rng,
     pub(crate) is_verbose: bool,

@@ -92,12 +92,17 @@ impl Case {
 
     /// Reconciles without advancing the clock, until nothing changes. Returns the steps.
     pub(crate) fn reconcile_until_idle(&mut self) -> Vec<Step> {
+        self.steps_and_wake().0
+    }
+
+    /// Like `reconcile_until_idle`, but also returns the requeue time of the last plan.
+    fn steps_and_wake(&mut self) -> (Vec<Step>, Option<i64>) {
         let mut steps = Vec::new();
         for _ in 0..60 {
             let (plan, has_changed) = self.reconcile();
             steps.extend(plan.step);
             if !has_changed {
-                return steps;
+                return (steps, plan.wake.map(belay_engine::Timestamp::as_second));
             }
         }
         panic!("no rest: {steps:?}");
@@ -108,8 +113,8 @@ impl Case {
         let end = self.now + seconds;
         let mut steps = Vec::new();
         for _ in 0..2_000 {
-            steps.extend(self.reconcile_until_idle());
-            let wake = self.plan().wake.map(belay_engine::Timestamp::as_second);
+            let (more, wake) = self.steps_and_wake();
+            steps.extend(more);
             let Some(wake) = wake.filter(|wake| *wake <= end) else {
                 self.now = end;
                 return steps;

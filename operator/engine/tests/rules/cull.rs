@@ -197,10 +197,8 @@ fn rollbacks_that_the_breaker_counts_are_kept_for_a_day() {
         case.request_rollback(&format!("s{number}"), "", System);
         case.work(100);
     }
-    // A new release replaces the one that the Rollbacks went to.
     case.publish("v2.9.0");
-    case.annotate(belay_api::annotations::AnnotationKey::Allow, "v2.9.0");
-    case.work(200);
+    assert!(!crate::act::writes_workload(&case.work(200)));
     rejected(&mut case, 13);
     assert!(
         case.rollbacks().iter().any(|rollback| rollback.metadata.name.as_deref() == Some("s0"))

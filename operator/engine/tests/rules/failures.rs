@@ -382,7 +382,7 @@ fn after_two_rollbacks_in_a_day_nothing_starts_until_the_older_is_a_day_old() {
     assert_eq!(waiting.reason.known(), Some(WaitReason::BreakerOpen));
     assert_eq!(waiting.until.unwrap().0.as_second(), first + DAY);
     let command = "kubectl release resume web -n shop --allow v1.3.0";
-    assert!(case.message("Stalled").contains(command));
+    assert_eq!(case.message("NextCommand"), command);
     case.now = first + DAY - 1;
     assert!(!writes_workload(&case.reconcile_until_idle()));
     case.wait(1);
@@ -401,6 +401,59 @@ fn a_person_can_pass_the_breaker_with_one_release_once() {
     assert_eq!(case.rollbacks().len(), 3);
     assert!(!writes_workload(&case.work(10 * DAY)));
     assert_eq!(case.last("v1.3.0").ordinal, 1);
+}
+
+#[test]
+fn the_breaker_closes_when_an_update_becomes_healthy() {
+    let mut case = Case::new();
+    fail(&mut case, "v1.1.0");
+    fail(&mut case, "v1.2.0");
+    let waiting = case.status().waiting.clone().unwrap();
+    assert_eq!(waiting.reason.known(), Some(WaitReason::BreakerOpen));
+
+    case.annotate(AnnotationKey::Allow, "v1.3.0");
+    for version in ["1.3.0", "1.4.0"] {
+        case.publish(&format!("v{version}"));
+        case.work(200);
+        assert_eq!((case.live(), case.stalled()), (image(version), None));
+    }
+}
+
+#[rstest]
+#[case::the_version_that_failed("1.2.0")]
+#[case::a_version_that_the_rollback_passed("1.1.0")]
+fn a_rollback_returns_to_an_allowed_version_that_has_become_healthy(#[case] allowed: &str) {
+    let mut case = Case::new();
+    case.annotate(AnnotationKey::Range, "^1");
+    case.publish("v1.1.0");
+    fail(&mut case, "v1.2.0");
+    case.annotate(AnnotationKey::Allow, &format!("v{allowed}"));
+    case.work(HOUR);
+    assert_eq!(case.live(), image(allowed));
+
+    fail(&mut case, "v1.3.0");
+    case.work(DAY);
+
+    assert_eq!(case.verdict("v1.3.0"), Some(Verdict::Failed));
+    assert_eq!(case.live(), image(allowed));
+}
+
+/// Earlier versions of Belay left the block in place.
+#[test]
+fn a_stored_block_of_a_version_that_has_become_healthy_ends() {
+    let mut case = Case::new();
+    fail(&mut case, "v1.1.0");
+    let name = name_of("v1.1.0");
+    let key = "belay.dev/blocked".to_owned();
+    let stored =
+        Case::named(case.releases(), &name).metadata.annotations.as_ref().unwrap()[&key].clone();
+    case.annotate(AnnotationKey::Allow, "v1.1.0");
+    case.work(HOUR);
+
+    Case::named(case.releases(), &name).metadata.annotations.as_mut().unwrap().insert(key, stored);
+    fail(&mut case, "v1.2.0");
+
+    assert_eq!(case.live(), image("1.1.0"));
 }
 
 #[test]

@@ -267,7 +267,7 @@ fn an_image_that_a_person_sets_stays(
     assert_eq!(case.stalled().as_deref(), Some("ChangedByPerson"));
     let message = case.message("Stalled");
     let adopt = format!("belay.dev/adopt: {}={}", manager.0, image(version));
-    assert!(message.contains(&adopt) && message.contains("kubectl release resume web"));
+    assert!(message.contains(&adopt), "{message}");
     // Only a change to a lower version counts as a rejection of Belay's Release.
     let is_lower = ["1.0.0", OTHER].contains(&version);
     let expected = is_lower.then_some(BlockedReason::RolledBackByPerson);
@@ -451,7 +451,7 @@ fn a_conflict_with_an_unknown_manager_is_reported_and_not_forced() {
     assert_eq!(applies(&steps), [(image("1.2.0"), false)]);
     assert_eq!(case.stalled().as_deref(), Some("FieldConflict"));
     let message = case.message("Stalled");
-    assert!(message.contains("auditor") && message.contains("kubectl release adopt web"));
+    assert!(message.contains("auditor"), "{message}");
 }
 
 #[rstest]

@@ -167,8 +167,7 @@ fn an_image_without_version_is_left_only_for_a_version_in_range(
     if !moves {
         assert_eq!(case.stalled().as_deref(), Some("CannotCompare"));
         let message = case.message("Stalled");
-        let command = "kubectl annotate -n shop deployment/web belay.dev/range='>=1.0.0'";
-        assert!(message.contains(command), "{message}");
+        assert!(message.ends_with("set belay.dev/range to '>=1.0.0'"), "{message}");
     }
 }
 

@@ -37,17 +37,17 @@ fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str)
 }
 
 #[rstest]
-#[case::its_release("v1.0.0", true)]
-#[case::its_image("1.0.0", true)]
-#[case::never_ran("v0.9.0", false)]
-fn a_rollback_is_advised_only_to_a_version_that_ran(#[case] hold: &str, #[case] is_advised: bool) {
+#[case::its_release("v1.0.0")]
+#[case::its_image("1.0.0")]
+#[case::never_ran("v0.9.0")]
+fn a_hold_at_another_version_moves_nothing_and_says_so(#[case] hold: &str) {
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.work(HOUR);
     case.annotate(AnnotationKey::Hold, hold);
     case.work(HOUR);
-    let command = format!("kubectl release rollback web -n shop --to {hold}");
-    assert_eq!(case.message("Held").ends_with(&command), is_advised, "{}", case.message("Held"));
+    assert_eq!(case.live(), image("1.1.0"));
+    assert!(case.message("Held").ends_with("a hold moves nothing by itself"));
 }
 
 const RECORD: &str =

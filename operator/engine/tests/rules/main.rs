@@ -16,6 +16,8 @@ mod baseline;
 mod case;
 mod cull;
 mod drivers;
+#[path = "../common/events.rs"]
+mod events;
 mod failures;
 mod fixed_tag;
 mod foreign_image;

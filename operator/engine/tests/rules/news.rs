@@ -9,60 +9,33 @@ use belay_api::{
 };
 use belay_engine::{
     Timestamp,
-    advice::{Explanation, PUBLISH},
+    advice::{Explanation, PUBLISH, Placeholders},
     driver::DeployState,
     judge::Availability,
     migration::JobState,
-    notification::{Event, EventKind, GithubSite, news::NotifiedTarget},
+    notification::{Event, EventKind},
     observed::{Fact, SourceAnswer},
 };
 use rstest::rstest;
 use serde_json::{from_value, json};
 
-use crate::case::{Case, DAY, Fate, HOUR, at};
-
-const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+use crate::{
+    case::{Case, DAY, Fate, HOUR, at},
+    events::{HELM_RELEASE, events_between},
+};
 
 /// Runs one reconcile, and collects the notification events for its writes.
 fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let before = case.observed.clone();
     let (plan, moved) = case.reconcile();
-    let after = &case.observed;
-    let workload = after.workload.value().and_then(Option::as_ref);
-    let [old_status, new_status] =
-        [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
-    let subject = NotifiedTarget {
-        namespace: "shop",
-        target: "web",
-        workload,
-        is_from_helm: workload
-            .is_some_and(|workload| workload.annotations.contains_key(HELM_RELEASE)),
-        status: new_status,
-        releases: &after.releases.value().unwrap().iter().map(Arc::as_ref).collect::<Vec<_>>(),
-        rollbacks: &after.rollbacks.value().unwrap().iter().collect::<Vec<_>>(),
-        prefix: &case.settings.prefix,
-        github: &GithubSite::default(),
-        now: at(case.now),
-    };
-
-    for new in subject.releases {
-        let mut releases = before.releases.value().unwrap().iter();
-        if let Some(old) = releases.find(|old| old.metadata.name == new.metadata.name) {
-            events.extend(subject.events_for_release(old, new));
-        }
-    }
-    for new in subject.rollbacks {
-        let mut rollbacks = before.rollbacks.value().unwrap().iter();
-        if let Some(old) = rollbacks.find(|old| old.metadata.name == new.metadata.name) {
-            events.extend(subject.event_for_rollback(old, new));
-        }
-    }
-    for (old, new) in before.automation.policies.iter().zip(&after.automation.policies) {
-        events.extend(subject.event_for_policy(old, new));
-    }
-    if let Some(new) = new_status {
-        events.extend(subject.events_for_target(old_status, new, &plan.messages));
-    }
+    events.extend(events_between(
+        &before,
+        &case.observed,
+        "web",
+        &plan,
+        &case.settings,
+        at(case.now),
+    ));
     moved
 }
 
@@ -349,14 +322,14 @@ fn a_stall_has_the_first_step_of_its_reason() {
 
     let stall = only(news(&mut case, HOUR), EventKind::Stalled);
 
-    let steps =
-        Explanation::from_reason(StalledReason::InvalidConfig).commands("web", Some("shop"));
+    let names = Placeholders { target: "web", namespace: Some("shop"), ..Placeholders::default() };
+    let steps = Explanation::from_reason(StalledReason::InvalidConfig).commands_for(&names);
     assert_eq!(stall.advice.as_ref(), Some(&steps[0]));
     assert_eq!(stall.next, "kubectl release why web -n shop");
 }
 
 #[rstest]
-#[case::nothing_waits(None, Some(PUBLISH), "history web -n shop")]
+#[case::nothing_waits(None, Some(PUBLISH.template()), "history web -n shop")]
 #[case::a_newer_version_waits(Some("v2.0.0"), None, "approve web -n shop v2.0.0")]
 fn after_a_rollback_the_next_step_is_a_newer_version(
     #[case] waiting: Option<&str>,

@@ -239,7 +239,7 @@ fn a_rollback_returns_to_a_dropped_digest_while_its_pods_serve() {
     case.drop_digest('b');
     case.ship_broken('c');
     assert_eq!(case.live(), pinned('b'));
-    assert!(case.message("Stalled").contains("push a corrected image"));
+    assert!(case.message("NextCommand").contains(" --allow "), "{:?}", case.status());
     case.ship('d');
     assert_eq!((case.live(), case.stalled()), (pinned('d'), None));
 }
@@ -256,7 +256,7 @@ fn a_migration_of_another_build_does_not_run(
     let mut case = Case::with_own_migration_image();
     case.push_migration('1', migration);
     case.push_with('b', of_revision(application));
-    case.work(HOUR);
+    case.work(600);
     assert_eq!((case.jobs.starts, case.live()), (0, pinned('a')));
     assert!(case.waits_with().contains(cause), "{}", case.waits_with());
     case.push_with('c', of_revision(Some("r3")));
@@ -278,7 +278,7 @@ fn an_inherited_revision_waits_for_a_new_migration_or_a_person(
     case.jobs.end(JobState::Succeeded);
     assert_eq!(case.moves(HOUR), [pinned('b')]);
     case.push_with('c', of_revision(Some("base")));
-    case.work(HOUR);
+    case.work(600);
     assert_eq!((case.jobs.starts, case.live()), (1, pinned('b')));
     assert!(case.waits_with().contains("may be an earlier migration"), "{}", case.waits_with());
     if by_person {

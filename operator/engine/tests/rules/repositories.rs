@@ -141,7 +141,7 @@ fn a_target_that_an_earlier_version_refused_moves_only_after_hold_and_resume() {
     });
     case.status().conditions.push(serde_json::from_value(stalled).unwrap());
     assert_eq!(applies(&case.work(600)), []);
-    assert!(case.message("Stalled").contains("kubectl release hold web -n shop, then"));
+    assert!(case.message("Stalled").contains("hold the target and then resume it"));
     case.annotate(AnnotationKey::Hold, "true");
     assert_eq!(applies(&case.work(600)), []);
     case.strip(AnnotationKey::Hold);

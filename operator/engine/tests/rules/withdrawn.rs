@@ -46,7 +46,7 @@ fn delete(case: &mut Case, image: &str) {
 #[rstest]
 #[case::release(from_github(), unpublish, "GitHub no longer has the release v1.1.0")]
 #[case::its_image(from_github(), |case: &mut Case| delete(case, &image("1.1.0")), "web:1.1.0")]
-#[case::tag(from_tags(), |case: &mut Case| delete(case, &image("1.1.0")), "web:1.1.0;")]
+#[case::tag(from_tags(), |case: &mut Case| delete(case, &image("1.1.0")), "web:1.1.0")]
 #[case::pinned_digest(
     from_tags(), |case: &mut Case| delete(case, &image(&format!("1.1.0@{}", digest('b')))), "@sha256:b"
 )]

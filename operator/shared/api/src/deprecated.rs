@@ -59,6 +59,10 @@ macro_rules! subsets {
             fn next_steps(self) -> &'static [&'static str] {
                 NamedValue::next_steps(self.complete())
             }
+
+            fn steps(self) -> &'static [crate::NextStep] {
+                self.complete().steps()
+            }
         }
 
         impl_string_traits!($name);

@@ -5,7 +5,10 @@
 
 #[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{Gate, SelectionNote};
-use crate::{commands::ALLOW, values::named_values};
+use crate::{
+    next_step::NextStep::{Advice, Allow},
+    values::named_values,
+};
 
 named_values! {
     "cause of waiting";
@@ -37,7 +40,7 @@ named_values! {
         /// The Rollback times out.
         RollbackTimeout = "RollbackTimeout",
         /// Updates resume, after they were stopped by two rollbacks within 24 hours.
-        BreakerOpen = "BreakerOpen" => [ALLOW],
+        BreakerOpen = "BreakerOpen" => [Allow],
         /// The operator has reached `maxConcurrentRollouts`.
         ConcurrencyLimit = "ConcurrencyLimit",
         /// Belay retries a request to the API server.
@@ -55,7 +58,8 @@ named_values! {
         /// Few requests are left, so Belay polls less often.
         Low = "low",
         /// No requests are left, so Belay waits for the reset.
-        Exhausted = "exhausted" => ["give the operator a token, or a longer `pollInterval`"],
+        Exhausted = "exhausted"
+            => [Advice("give the operator a token, or a longer `pollInterval`")],
     }
 }
 

@@ -11,7 +11,6 @@
 #![warn(missing_docs)]
 
 pub mod annotations;
-mod commands;
 pub mod conditions;
 pub mod crd;
 mod deprecated;
@@ -19,6 +18,7 @@ pub mod duration;
 pub mod gates;
 pub mod limits;
 pub mod names;
+mod next_step;
 pub mod policy;
 pub mod reasons;
 pub mod reference;
@@ -50,6 +50,7 @@ pub use crate::{
     annotations::AnnotationPrefix,
     duration::Duration,
     names::{ShortHash, Signature, TargetName},
+    next_step::NextStep,
     policy::AutomatedRollbackPolicy,
     release::Release,
     rollback::Rollback,

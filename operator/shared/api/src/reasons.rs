@@ -8,9 +8,13 @@
 #[expect(deprecated, reason = "earlier versions export these names here")]
 pub use crate::deprecated::{Note, ProgressingReason, StalledReason};
 use crate::{
-    commands::{
-        ALLOW, FORCE, HISTORY, OTHER_RELEASE, OWNERS, RESUME, ROLLBACK, ROLLBACK_TO_TAG, STATUS,
-        WATCH, WHY,
+    next_step::{
+        ADD_CAPACITY, FORCE,
+        NextStep::{
+            Advice, Allow, History, ListAnalyses, Owners, PodLogs, Publish, Resume, ResumeRollout,
+            RollBack, RollBackToHeld, Status, Watch, Why,
+        },
+        OTHER_RELEASE,
     },
     values::named_values,
 };
@@ -39,7 +43,7 @@ named_values! {
         /// False: the target was rolled back from it.
         RolledBack = "RolledBack",
         /// False: the workload's image was changed to one that no Release names.
-        ImageChanged = "ImageChanged" => [WHY],
+        ImageChanged = "ImageChanged" => [Why],
     }
 }
 
@@ -50,18 +54,18 @@ named_values! {
         /// Unknown: it was never active.
         [reserved] NotActivated = "NotActivated",
         /// Unknown: its rollout is in progress.
-        Rolling = "Rolling" => [WATCH],
+        Rolling = "Rolling" => [Watch],
         /// Unknown: its rollout succeeded, and its pods must stay available for the `bake` time.
-        Baking = "Baking" => [WATCH],
+        Baking = "Baking" => [Watch],
         /// Unknown: the workload has no replicas, so its health cannot be checked.
         ScaledToZero = "ScaledToZero",
         /// Unknown: it stopped being active before it was found healthy or failed.
         Superseded = "Superseded",
         /// Unknown: no AnalysisTemplate applies to it, and there is no other health check.
-        AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
+        AnalysisMissing = "AnalysisMissing" => [Advice("label an AnalysisTemplate for it")],
         /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated
         /// or deleted.
-        AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
+        AnalysisError = "AnalysisError" => [ListAnalyses],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
         /// True: its rollout succeeded, and its pods stayed available for the `bake` time.
@@ -70,33 +74,37 @@ named_values! {
         AnalysisSuccessful = "AnalysisSuccessful",
         /// False: its image reference is not valid.
         InvalidImageName = "InvalidImageName"
-            => ["correct the `image`, `tag-pattern` or `tag-template` annotation"],
+            => [Advice("correct the `image`, `tag-pattern` or `tag-template` annotation")],
         /// False: a container cannot be created from its configuration or its image.
-        CreateContainerConfigError = "CreateContainerConfigError"
-            => ["check the Secret, ConfigMap or image setting that the message names", STATUS],
+        CreateContainerConfigError = "CreateContainerConfigError" => [
+            Advice("check the Secret, ConfigMap or image setting that the message names"),
+            Status
+        ],
         /// False: its image cannot be pulled: it is missing, access is denied, or the platform is
         /// wrong.
-        ImagePullFailed = "ImagePullFailed" => ["check the image and the pull secret", STATUS],
+        ImagePullFailed = "ImagePullFailed"
+            => [Advice("check the image and the pull secret"), Status],
         /// False: a temporary error prevented the image pull, and the deadline passed.
-        ImagePullTimedOut = "ImagePullTimedOut" => [STATUS],
+        ImagePullTimedOut = "ImagePullTimedOut"
+            => [Advice("check that the nodes can pull from the registry"), Status],
         /// False: its containers keep crashing.
-        CrashLoopBackOff = "CrashLoopBackOff"
-            => ["kubectl logs POD --previous", STATUS],
+        CrashLoopBackOff = "CrashLoopBackOff" => [PodLogs, Status],
         /// False: its pods were still unschedulable at the deadline.
-        Unschedulable = "Unschedulable" => [STATUS],
+        Unschedulable = "Unschedulable" => [ADD_CAPACITY, Status],
         /// False: a quota still rejected its pods at the deadline.
-        QuotaExceeded = "QuotaExceeded" => ["raise the quota of the namespace"],
+        QuotaExceeded = "QuotaExceeded" => [Advice("raise the quota of the namespace")],
         /// False: admission control still rejected its pods at the deadline.
-        AdmissionDenied = "AdmissionDenied" => [STATUS],
+        AdmissionDenied = "AdmissionDenied"
+            => [Advice("check the policy or webhook that refuses the pods"), Status],
         /// False: its rollout made no progress for the target's `deadline`.
-        DeadlineExceeded = "DeadlineExceeded" => [STATUS],
+        DeadlineExceeded = "DeadlineExceeded" => [Status],
         /// False: its pods failed or kept restarting during the `bake` time.
-        BakeFailed = "BakeFailed" => [STATUS],
+        BakeFailed = "BakeFailed" => [Status],
         /// False: its pods did not stay available long enough. They have three times the `bake`
         /// time, plus the `deadline`, to do so.
-        BakeUnstable = "BakeUnstable" => [STATUS],
+        BakeUnstable = "BakeUnstable" => [Status],
         /// False: an analysis of its health failed.
-        AnalysisFailed = "AnalysisFailed" => ["kubectl get analysisruns"],
+        AnalysisFailed = "AnalysisFailed" => [ListAnalyses],
     }
 }
 
@@ -109,18 +117,18 @@ named_values! {
         /// False: its rollout succeeded.
         RolloutHealthy = "RolloutHealthy",
         /// True: its rollout or its bake failed.
-        RolloutFailed = "RolloutFailed" => [ROLLBACK, STATUS],
+        RolloutFailed = "RolloutFailed" => [RollBack, Status],
         /// Unknown: no AnalysisTemplate labelled `rollback` applies to it.
         AnalysisMissing = "AnalysisMissing",
         /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated
         /// or deleted.
-        AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
+        AnalysisError = "AnalysisError" => [ListAnalyses],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
         /// False: every analysis labelled `rollback` succeeded.
         AnalysisSuccessful = "AnalysisSuccessful",
         /// True: an analysis labelled `rollback` failed.
-        AnalysisFailed = "AnalysisFailed" => [ROLLBACK, STATUS],
+        AnalysisFailed = "AnalysisFailed" => [RollBack, Status],
     }
 }
 
@@ -129,21 +137,21 @@ named_values! {
     /// Reasons of a Release's `Blocked`, and of the blocks that a ReleaseTarget lists.
     pub enum BlockedReason {
         /// True: a Rollback replaced it with an earlier Release.
-        RolledBack = "RolledBack" => [ALLOW],
+        RolledBack = "RolledBack" => [Allow],
         /// True: its migration, its rollout or its bake failed.
-        RolloutFailed = "RolloutFailed" => [ALLOW],
+        RolloutFailed = "RolloutFailed" => [Allow],
         /// True: Helm put an earlier version back, and Belay took that for a deliberate rollback.
         /// See the chart value `revertWindow`.
-        RolledBackByHelm = "RolledBackByHelm" => [ALLOW],
+        RolledBackByHelm = "RolledBackByHelm" => [Allow],
         /// True: a user restored an earlier image.
-        RolledBackByPerson = "RolledBackByPerson" => [ALLOW],
+        RolledBackByPerson = "RolledBackByPerson" => [Allow],
         /// True: a manual Rollback interrupted its rollout.
-        Superseded = "Superseded" => [ALLOW],
+        Superseded = "Superseded" => [Allow],
         /// True: it failed, but the cause lies outside this version. For example, its pods lacked a
         /// node or a Secret, or the previous version failed too. Belay tries again after an hour,
         /// and doubles that pause after each try, up to a day. If a failed try means downtime, you
         /// must allow the version yourself.
-        BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
+        BlockedTemporarily = "BlockedTemporarily" => [Allow],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
         /// False: its block was temporary and is over, or the workload has recovered.
@@ -160,9 +168,10 @@ named_values! {
         /// True: its annotations were read and copied to its status.
         Valid = "Valid",
         /// False: an annotation is invalid; its previous value still applies.
-        Unparsable = "Unparsable" => ["correct the annotation that the message names"],
+        Unparsable = "Unparsable" => [Advice("correct the annotation that the message names")],
         /// False: a workload that Belay follows has its target, so the operator alone decides.
-        [reserved] OperatorOwned = "OperatorOwned" => ["remove the annotations from the Release"],
+        [reserved] OperatorOwned = "OperatorOwned"
+            => [Advice("remove the annotations from the Release")],
         /// False: two Releases say that they are active, and the newer activation is another's.
         [reserved] Superseded = "Superseded",
     }
@@ -183,13 +192,13 @@ named_values! {
         /// It was judged healthy.
         Healthy = "Healthy",
         /// Its rollout or its bake failed.
-        Failed = "Failed" => [ROLLBACK, STATUS],
+        Failed = "Failed" => [RollBack, Status],
         /// The target was rolled back from it.
         RolledBack = "RolledBack",
         /// Another Release took its place.
         Superseded = "Superseded",
         /// Belay will not deploy it.
-        Blocked = "Blocked" => [ALLOW],
+        Blocked = "Blocked" => [Allow],
     }
 }
 
@@ -202,12 +211,13 @@ named_values! {
         /// True: Belay skipped some templates that it cannot run, and created an AnalysisRun for
         /// each of the others.
         TemplatesSkipped = "TemplatesSkipped"
-            => ["correct each skipped AnalysisTemplate, or remove its label"],
+            => [Advice("correct each skipped AnalysisTemplate, or remove its label")],
         /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries
         /// again.
-        Unavailable = "Unavailable"
-            => ["install Argo Rollouts, and let the operator list templates and create \
-                 AnalysisRuns"],
+        Unavailable = "Unavailable" => [
+            Advice("install Argo Rollouts, and let the operator list templates and create \
+                    AnalysisRuns")
+        ],
     }
 }
 
@@ -217,11 +227,14 @@ named_values! {
     pub enum ContainersStartedReason {
         /// False: the cluster kept its containers from starting. For example, a volume was missing
         /// or in use, no node had room, or the old pods were slow to end. The block is temporary.
-        EnvironmentNotReady = "EnvironmentNotReady"
-            => ["check the pods' volumes, the nodes, and how long old pods take to end", STATUS],
+        EnvironmentNotReady = "EnvironmentNotReady" => [
+            Advice("check the pods' volumes, the nodes, and how long old pods take to end"),
+            Status
+        ],
         /// False: no container can be created from its image: it has no command or an unknown user,
         /// or it violates `runAsNonRoot`.
-        ImageCannotRun = "ImageCannotRun" => ["correct the image, and publish a new release"],
+        ImageCannotRun = "ImageCannotRun"
+            => [Publish("correct the image, and publish a new release")],
     }
 }
 
@@ -234,7 +247,7 @@ named_values! {
         /// False: it was judged healthy, but too many of its pods have since been unavailable or
         /// crashing for over a minute. Belay rolls back for that only if an AutomatedRollbackPolicy
         /// tells it to.
-        MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [STATUS, ROLLBACK],
+        MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [Status, RollBack],
     }
 }
 
@@ -245,20 +258,21 @@ named_values! {
     pub enum AtFaultReason {
         /// False: somebody changed the pod template during the update, and this version's pods from
         /// before that change still worked.
-        TemplateChanged = "TemplateChanged" => ["correct the last change of the pod template"],
+        TemplateChanged = "TemplateChanged"
+            => [Advice("correct the last change of the pod template")],
         /// False: the version that Belay went back to failed too.
         PreviousFailedToo = "PreviousFailedToo"
-            => ["look for an outage or a wrong setting that hits every version"],
+            => [Advice("look for an outage or a wrong setting that hits every version")],
         /// False: its pods were only unready during the `bake` time, and were ready again as soon
         /// as those of the previous version.
-        PodsRecovered = "PodsRecovered" => ["look for a short outage at that time"],
+        PodsRecovered = "PodsRecovered" => [Advice("look for a short outage at that time")],
         /// False: only a few of its pods failed.
-        FewPodsFailed = "FewPodsFailed" => ["check the nodes on which the pods failed"],
+        FewPodsFailed = "FewPodsFailed" => [Advice("check the nodes on which the pods failed")],
         /// False: only a container that Belay does not update failed.
         OtherContainerFailed = "OtherContainerFailed"
-            => ["check the container that the message names"],
+            => [Advice("check the container that the message names")],
         /// True: its pods did worse than the previous version's under the same conditions.
-        DidWorse = "DidWorse" => [STATUS],
+        DidWorse = "DidWorse" => [Status],
     }
 }
 
@@ -268,7 +282,7 @@ named_values! {
     #[non_exhaustive]
     pub enum ApprovalRequestedReason {
         /// True: its images exist, and Belay has asked for an approval.
-        Approval = "Approval" => [STATUS],
+        Approval = "Approval" => [Status],
     }
 }
 
@@ -279,19 +293,19 @@ named_values! {
     /// Reasons of a Rollback's `InProgress`.
     pub enum InProgressReason {
         /// False: it waits until an older Rollback of the same target has ended.
-        Queued = "Queued" => [WATCH],
+        Queued = "Queued" => [Watch],
         /// True: the driver is deploying the Release.
-        DeploymentTriggered = "DeploymentTriggered" => [WATCH],
+        DeploymentTriggered = "DeploymentTriggered" => [Watch],
         /// True: an attempt failed and another one follows.
-        Retrying = "Retrying" => [WATCH],
+        Retrying = "Retrying" => [Watch],
         /// True: the workload is paused (`spec.paused`), so Kubernetes does not replace its pods.
-        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment WORKLOAD"],
+        TargetPaused = "TargetPaused" => [ResumeRollout],
         /// False: it completed.
         Completed = "Completed",
         /// False: it ended without returning the target to the earlier Release.
-        Failed = "Failed" => [HISTORY],
+        Failed = "Failed" => [History],
         /// False: another change replaced it.
-        Superseded = "Superseded" => [HISTORY],
+        Superseded = "Superseded" => [History],
     }
 }
 
@@ -300,17 +314,17 @@ named_values! {
     /// Reasons of a Rollback's `Succeeded`. Once it is True or False, the status is immutable.
     pub enum SucceededReason {
         /// Unknown: it has not ended.
-        Pending = "Pending" => [WATCH],
+        Pending = "Pending" => [Watch],
         /// True: the Release is running and healthy, or the driver reported success.
         DeploymentSucceeded = "DeploymentSucceeded",
         /// False: the Release was tried and failed, or the driver gave up.
-        DeploymentFailed = "DeploymentFailed" => [STATUS, HISTORY, OTHER_RELEASE],
+        DeploymentFailed = "DeploymentFailed" => [Status, History, OTHER_RELEASE],
         /// False: something else changed the target in the meantime.
-        DeploymentSuperseded = "DeploymentSuperseded" => [HISTORY],
+        DeploymentSuperseded = "DeploymentSuperseded" => [History],
         /// False: `spec.timeout` passed.
-        DeadlineExceeded = "DeadlineExceeded" => [STATUS],
+        DeadlineExceeded = "DeadlineExceeded" => [Status],
         /// False: it never started; see `status.rejection`.
-        Rejected = "Rejected" => [WHY],
+        Rejected = "Rejected" => [Why],
     }
 }
 
@@ -319,34 +333,35 @@ named_values! {
     /// Why a Rollback was rejected (`status.rejection`).
     pub enum Rejection {
         /// The target has no earlier Release to roll back to.
-        NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
+        NoReleaseToGoTo = "NoReleaseToGoTo" => [History],
         /// The named Release does not exist.
-        ReleaseNotFound = "ReleaseNotFound" => [HISTORY],
+        ReleaseNotFound = "ReleaseNotFound" => [History],
         /// The named Release belongs to another target.
-        OtherTarget = "OtherTarget" => [HISTORY],
+        OtherTarget = "OtherTarget" => [History],
         /// The named Release is active already.
-        AlreadyActive = "AlreadyActive" => [HISTORY],
+        AlreadyActive = "AlreadyActive" => [History],
         /// The named Release was never healthy, or has failed since; `force` overrides this.
-        NotHealthy = "NotHealthy" => [FORCE, HISTORY],
+        NotHealthy = "NotHealthy" => [FORCE, History],
         /// The named Release is blocked; `force` overrides this.
-        Blocked = "Blocked" => [FORCE, HISTORY],
+        Blocked = "Blocked" => [FORCE, History],
         /// The named Release is from another repository; `force` does not override this.
-        OtherRepository = "OtherRepository" => [HISTORY],
+        OtherRepository = "OtherRepository" => [History],
         /// A GitOps controller owns the image and would revert the change.
-        ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],
+        ManagedByGitOps = "ManagedByGitOps"
+            => [Advice("roll back in the GitOps repository"), Owners],
         /// The operator's configuration does not permit it, or the Rollback names something that
         /// does not exist.
-        NotAllowed = "NotAllowed"
-            => ["ask the cluster admin to check the chart's `registry.allow`, `allowDeployments` \
-                 or `argocd.url`"],
+        NotAllowed = "NotAllowed" => [
+            Advice("ask the cluster admin to check the chart's `registry.allow`, \
+                    `allowDeployments` or `argocd.url`")
+        ],
         /// The driver `native` needs a workload with Belay's annotations, and this target has none.
-        NotFollowed = "NotFollowed"
-            => ["annotate the workload with `repo`"],
+        NotFollowed = "NotFollowed" => [Advice("annotate the workload with `repo`")],
         /// Belay updates this target's workload itself, so the driver must be `native`.
-        Followed = "Followed" => ["leave out the driver"],
+        Followed = "Followed" => [Advice("leave out the driver")],
         /// An option of the driver is missing or has a wrong value.
         InvalidOptions = "InvalidOptions"
-            => ["create a new Rollback with corrected `deploymentOptions`"],
+            => [Advice("create a new Rollback with corrected `deploymentOptions`")],
     }
 }
 
@@ -362,11 +377,11 @@ named_values! {
         /// that is, until that Release's condition has the opposite of the trigger's status.
         DisabledByController = "DisabledByController",
         /// False: two policies watch this target, so neither of them acts.
-        DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
+        DuplicatePolicy = "DuplicatePolicy" => [Advice("delete one of the two policies")],
         /// False: no analysis sets the condition that the policy watches. The policy still triggers
         /// a rollback if another controller sets it.
         NothingToWatch = "NothingToWatch"
-            => ["label an AnalysisTemplate for the target's Releases"],
+            => [Advice("label an AnalysisTemplate for the target's Releases")],
     }
 }
 
@@ -378,9 +393,10 @@ named_values! {
         /// The policy's Rollback would be rejected, because its driver is not available, lacks an
         /// option, or may not make the change. `Automated` is False, and `RollbackBlocked` is True
         /// while the trigger is met. The policy rolls back once you correct the cause.
-        CannotRollBack = "CannotRollBack"
-            => ["correct the policy's `rollbackTemplate`, or ask the cluster admin to allow its \
-                 driver"],
+        CannotRollBack = "CannotRollBack" => [
+            Advice("correct the policy's `rollbackTemplate`, or ask the cluster admin to allow \
+                    its driver")
+        ],
     }
 }
 
@@ -389,7 +405,7 @@ named_values! {
     /// Reasons of a policy's `RollbackBlocked`, which says that it should fire but cannot.
     pub enum RollbackBlockedReason {
         /// True: there is no earlier Release to roll back to.
-        NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
+        NoReleaseToGoTo = "NoReleaseToGoTo" => [History],
         /// False: a rollback is possible, or none is needed.
         NotBlocked = "NotBlocked",
     }
@@ -404,18 +420,18 @@ named_values! {
         /// The desired version is running and healthy.
         Ready = "Ready",
         /// An update or a rollback is in progress.
-        Progressing = "Progressing" => [WATCH],
+        Progressing = "Progressing" => [Watch],
         /// Updates have stopped. The `Stalled` condition says why.
-        Stalled = "Stalled" => [WHY],
+        Stalled = "Stalled" => [Why],
         /// The target is on hold.
-        Held = "Held" => [RESUME],
+        Held = "Held" => [Resume],
         /// The last update failed and was not rolled back, or the workload has lost its
         /// availability.
-        Failed = "Failed" => [ROLLBACK, WHY],
+        Failed = "Failed" => [RollBack, Why],
         /// The last update failed and was rolled back.
-        RolledBack = "RolledBack" => [WHY, HISTORY],
+        RolledBack = "RolledBack" => [Why, History],
         /// A read failed, so the state is not known.
-        Unknown = "Unknown" => [WHY],
+        Unknown = "Unknown" => [Why],
     }
 }
 
@@ -426,7 +442,7 @@ named_values! {
     #[non_exhaustive]
     pub enum PassiveReason {
         /// Unknown: `mode` is `observe`, so Belay neither changes nor judges the workload.
-        Observed = "Observed" => [WHY],
+        Observed = "Observed" => [Why],
     }
 }
 
@@ -435,8 +451,8 @@ named_values! {
     /// Reasons of a ReleaseTarget's `Held`, which is present only while the target is on hold.
     pub enum HeldReason {
         /// True: updates are on hold.
-        OnHold = "OnHold" => [RESUME],
+        OnHold = "OnHold" => [Resume],
         /// True: the `hold` annotation names a different tag than the one that is running.
-        Mismatch = "Mismatch" => [ROLLBACK_TO_TAG, RESUME],
+        Mismatch = "Mismatch" => [RollBackToHeld, Resume],
     }
 }

@@ -4,12 +4,12 @@ use std::fmt::Write as _;
 
 use crate::{
     annotations::{AnnotationKey, DEFAULT_PREFIX, DefaultValue, Usage},
-    commands::TARGET_PLACEHOLDER,
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
         RollbackState, State, TargetCondition,
     },
     gates::{ForgeBudget, Verdict, WaitReason},
+    next_step::TARGET_PLACEHOLDER,
     reasons::{
         AnalysisStartedReason, ApprovalRequestedReason, AtFaultReason, AvailableReason,
         ContainersStartedReason, PassiveReason, PolicyProblem, Rejection,

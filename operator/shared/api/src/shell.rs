@@ -3,7 +3,7 @@
 //! Users paste these commands into a shell, and they contain untrusted tags, annotation values and
 //! names of field managers. Without quotes, a tag such as `v1+$(id)` would run a program.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, fmt::Display};
 
 /// Quotes `word` so that a POSIX shell, zsh or fish reads it as exactly one unchanged word. A word
 /// without special characters is returned as it is.
@@ -29,6 +29,65 @@ pub fn quote(word: &str) -> Cow<'_, str> {
 
 fn needs_no_quotes(character: char) -> bool {
     character.is_ascii_alphanumeric() || "_-./:@+,=".contains(character)
+}
+
+/// The options with which a suggested command reaches the cluster that its user has chosen.
+///
+/// A command without them would act on the current context, which may be production.
+///
+/// ```
+/// use belay_api::shell::ClusterFlags;
+///
+/// let flags = ClusterFlags::default().with("context", Some("kube-context"), ["staging"]);
+/// assert_eq!(flags.kubectl("get pods"), "kubectl get pods --context=staging");
+/// assert_eq!(flags.helm("list"), "helm list --kube-context=staging");
+/// ```
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ClusterFlags {
+    /// Each option comes after a space.
+    kubectl: String,
+    helm: String,
+}
+
+impl ClusterFlags {
+    /// Adds an option once for each value that is not empty. It takes the option's name for kubectl,
+    /// and its name for Helm if Helm has it. Never pass a credential.
+    #[must_use]
+    pub fn with(
+        mut self,
+        kubectl_name: &str,
+        helm_name: Option<&str>,
+        values: impl IntoIterator<Item: ToString>,
+    ) -> Self {
+        let values = values.into_iter().map(|value| value.to_string());
+        for value in values.filter(|value| !value.is_empty()) {
+            self.kubectl.extend([" --", kubectl_name, "=", &quote(&value)]);
+            if let Some(name) = helm_name {
+                self.helm.extend([" --", name, "=", &quote(&value)]);
+            }
+        }
+        self
+    }
+
+    /// The command that runs kubectl with these arguments, which must be quoted already.
+    pub fn kubectl(&self, arguments: impl Display) -> String {
+        format!("kubectl {arguments}{}", self.kubectl)
+    }
+
+    /// The command that runs Helm with these arguments, which must be quoted already.
+    pub fn helm(&self, arguments: impl Display) -> String {
+        format!("helm {arguments}{}", self.helm)
+    }
+
+    /// The options to append to a command of kubectl, each after a space.
+    pub fn for_kubectl(&self) -> &str {
+        &self.kubectl
+    }
+
+    /// The options to append to a command of Helm, each after a space.
+    pub fn for_helm(&self) -> &str {
+        &self.helm
+    }
 }
 
 #[cfg(all(test, unix))]

@@ -7,6 +7,8 @@ use std::{fmt, marker::PhantomData, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use crate::NextStep;
+
 /// An enum whose values each have a spelling and a description.
 pub trait NamedValue: Copy + Eq + fmt::Display + FromStr<Err = UnknownValue> + 'static {
     /// The name of this type in errors, such as "gate" or "driver".
@@ -26,6 +28,11 @@ pub trait NamedValue: Copy + Eq + fmt::Display + FromStr<Err = UnknownValue> + '
     /// Suggested commands or short instructions, the most likely first. `{t}` stands for the
     /// target.
     fn next_steps(self) -> &'static [&'static str] {
+        &[]
+    }
+
+    /// The same steps as values, so that a program need not recognise them by their wording.
+    fn steps(self) -> &'static [NextStep] {
         &[]
     }
 }
@@ -171,7 +178,7 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Open<T> {
 ///         /// Belay applies updates.
 ///         Apply = "apply",
 ///         /// Belay only reports updates.
-///         Observe = "observe" => ["kubectl release why {t}"],
+///         Observe = "observe" => [NextStep::Why],
 ///         /// Nothing uses this value yet.
 ///         [reserved] Plan = "plan",
 ///     }
@@ -215,7 +222,11 @@ macro_rules! named_values {
             }
 
             fn next_steps(self) -> &'static [&'static str] {
-                match self { $(Self::$variant => &[$($($next),+)?],)+ }
+                match self { $(Self::$variant => const { &[$($($next.template()),+)?] },)+ }
+            }
+
+            fn steps(self) -> &'static [$crate::NextStep] {
+                match self { $(Self::$variant => const { &[$($($next),+)?] },)+ }
             }
         }
 

@@ -24,7 +24,7 @@ pub use self::{
     containers::{ContainerName, InvalidContainerName, LiveContainer},
     followed::{ContainerChoice, ContainerError, listed_containers, may_be_followed},
     kind::{UnknownKind, WorkloadKind},
-    managers::{is_gitops, is_helm, is_kubectl},
+    managers::{is_gitops, is_helm, is_interactive_tool, is_kubectl},
     spec::{Spec, TemplatePodSpec},
     upgrade_mark::{UpgradeMark, UpgradeStart, last_write_by_helm},
 };

@@ -26,6 +26,16 @@ pub fn is_kubectl(manager: &str) -> bool {
     manager.starts_with("kubectl")
 }
 
+/// Whether a manager is the bare name of a program with which people work by hand. `rollout undo`
+/// writes under that name, while commands that edit a field have their own, such as `kubectl-set`.
+pub fn is_interactive_tool(manager: &str) -> bool {
+    // The API server takes the name of the program's file, which a version manager may have called
+    // `kubectl1.34.3` or `kubectl-v1.34.3`.
+    let is_version = |text: &str| text.chars().all(|letter| "0123456789.-_v".contains(letter));
+    let file = manager.trim_end_matches(".exe");
+    ["kubectl", "oc", "k9s"].iter().any(|tool| file.strip_prefix(tool).is_some_and(is_version))
+}
+
 /// The deployment tools of a workload. Belay replaces their image without asking.
 #[derive(Debug, Clone, Copy)]
 pub struct DeploymentTools<'a> {
@@ -67,6 +77,21 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+
+    #[rstest]
+    #[case("kubectl", true)]
+    #[case("oc.exe", true)]
+    #[case("k9s", true)]
+    #[case("kubectl1.34.3", true)]
+    #[case("kubectl-v1.34.3.exe", true)]
+    #[case("kubectl-annotate", false)]
+    #[case("octopus", false)]
+    fn a_tool_is_recognized_with_a_version_in_its_name(
+        #[case] manager: &str,
+        #[case] expected: bool,
+    ) {
+        assert_eq!(is_interactive_tool(manager), expected);
+    }
 
     #[rstest]
     #[case("argocd-controller", true)]

@@ -1,8 +1,13 @@
 //! kubectl's connection flags, under the same names. kubectl passes everything after the plugin's
 //! name through unparsed.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
+use belay_api::shell::ClusterFlags;
+use belay_connect::redact::without_user;
 use clap::Args;
 
 use super::duration;
@@ -107,6 +112,23 @@ pub struct ClusterArgs {
         hide = true
     )]
     pub disable_compression: Option<bool>,
+}
+
+impl ClusterArgs {
+    /// Returns the flags that a suggested command repeats, so that it reaches the same cluster as the
+    /// same user. Credentials are not among them.
+    pub fn flags_to_repeat(&self) -> ClusterFlags {
+        let ca_file = self.certificate_authority.as_deref().map(Path::display);
+        ClusterFlags::default()
+            .with("kubeconfig", Some("kubeconfig"), self.kubeconfig.as_deref().map(Path::display))
+            .with("context", Some("kube-context"), &self.context)
+            .with("cluster", None, &self.cluster)
+            .with("user", None, &self.user)
+            .with("server", Some("kube-apiserver"), self.server.as_deref().map(without_user))
+            .with("certificate-authority", Some("kube-ca-file"), ca_file)
+            .with("as", Some("kube-as-user"), &self.as_user)
+            .with("as-group", Some("kube-as-group"), &self.as_group)
+    }
 }
 
 /// A token or password that is redacted in `Debug` output.

@@ -3,10 +3,12 @@
 use std::{
     collections::HashMap,
     env::consts::{ARCH, OS},
+    fmt::Display,
     path::PathBuf,
     time::Duration,
 };
 
+use belay_api::shell::{ClusterFlags, quote};
 use belay_connect::{
     ConfigError, Environment, Overrides, Proxy, error_chain,
     helm_record::{StorageDriver, UnsupportedDriver},
@@ -27,6 +29,8 @@ pub struct Cluster {
     pub namespace: String,
     /// Whether `-n` was given. Suggested commands must then include it too.
     pub has_namespace_flag: bool,
+    /// The other flags that suggested commands must repeat.
+    pub flags: ClusterFlags,
     /// `None` in a pod, or if only `--server` was given.
     pub context: Option<String>,
     /// The API server's URL, without credentials.
@@ -49,6 +53,14 @@ impl Cluster {
     pub fn flag_for_namespace<'n>(&self, namespace: &'n str) -> Option<&'n str> {
         let is_implied = namespace == self.namespace && !self.has_namespace_flag;
         if is_implied { None } else { Some(namespace) }
+    }
+
+    /// Formats a suggested command of kubectl that acts in the same cluster and namespace.
+    pub fn kubectl(&self, arguments: impl Display) -> String {
+        match self.flag_for_namespace(&self.namespace) {
+            Some(namespace) => self.flags.kubectl(format!("{arguments} -n {}", quote(namespace))),
+            None => self.flags.kubectl(arguments),
+        }
     }
 
     /// Names the cluster in headings: by its context, or else by its server.
@@ -89,7 +101,14 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
     let service = belay_connect::build_transport(&endpoint.config, options)
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
 
+    // Helm has no `--cluster`, so a suggested command also names that cluster's server.
+    let mut repeated = args.clone();
+    if args.cluster.is_some() {
+        repeated.server = Some(server.clone());
+    }
+
     Ok(Cluster {
+        flags: repeated.flags_to_repeat(),
         client: Client::new(service, endpoint.config.default_namespace.clone()),
         namespace: endpoint.config.default_namespace,
         has_namespace_flag: args.namespace.as_ref().is_some_and(|name| !name.is_empty()),

@@ -3,7 +3,7 @@
 //! The next steps of a reason are templates, which the engine fills in. A step that would be
 //! refused, such as a rollback without an earlier Release, must not be suggested.
 
-use belay_api::AnnotationPrefix;
+use belay_api::{AnnotationPrefix, NextStep};
 pub use belay_engine::advice::{Explanation, NO_DESTINATION, Placeholders, explain};
 use belay_engine::advice::{Holder, JobName};
 use jiff::Timestamp;
@@ -17,8 +17,9 @@ use super::{
 };
 use crate::read::Snapshot;
 
-const ADVICE_WITHOUT_DRIVER: &str =
-    "roll back in your pipeline, or with `kubectl release rollback` and its --driver";
+const ADVICE_WITHOUT_DRIVER: NextStep = NextStep::Advice(
+    "roll back in your pipeline, or with `kubectl release rollback` and its --driver",
+);
 
 /// Whether `rollback` would accept this destination. It asks the code behind that verb, so that the
 /// advice and the verb cannot disagree. If something cannot be read, the answer is yes, because it
@@ -60,6 +61,7 @@ pub fn collect_placeholders<'a>(
     Placeholders {
         target: &snapshot.name,
         namespace,
+        cluster: Some(&snapshot.cluster_flags),
         workload: workload.map(|workload| workload.name.as_str()),
         candidate: status.and_then(selected_candidate).map(|candidate| candidate.tag.as_str()),
         held_tag: held_tag(snapshot, prefix, now),
@@ -97,7 +99,7 @@ fn instead_of_rollback(
     snapshot: &Snapshot,
     prefix: &AnnotationPrefix,
     now: Timestamp,
-) -> Option<&'static str> {
+) -> Option<NextStep> {
     if !can_roll_back(snapshot, prefix, &Destination::LastHealthy, now) {
         return Some(NO_DESTINATION);
     }
@@ -124,30 +126,43 @@ fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &TargetSummar
 #[cfg(test)]
 mod tests {
     use belay_api::{
-        NamedValue as _,
-        reasons::{HeldReason, Rejection},
-        target::StalledReason,
+        NamedValue,
+        reasons::{HealthyReason, HeldReason, Rejection},
+        shell::ClusterFlags,
+        target::{Gate, ProgressingReason, StalledReason},
     };
     use belay_engine::advice::PodName;
     use clap::Parser as _;
 
     use super::*;
 
-    /// Every command of the reference, as the reasons hold it.
-    fn steps() -> Vec<String> {
-        let page = belay_api::reference::conditions_page();
-        assert!(!page.contains("what the message names"));
-        let commands = page.split('`').filter(|code| code.starts_with("kubectl "));
-        // This command appears in a description, and is not a next step.
-        let commands = commands.filter(|code| *code != "kubectl get releases");
-        commands.map(|command| command.replace(" NAME", " {t}")).collect()
+    fn commands_of<T: NamedValue>() -> Vec<NextStep> {
+        let steps = T::ALL.iter().flat_map(|reason| reason.steps()).copied();
+        steps.filter(|step| step.is_command()).collect()
+    }
+
+    fn steps() -> Vec<NextStep> {
+        [
+            commands_of::<Gate>(),
+            commands_of::<HealthyReason>(),
+            commands_of::<HeldReason>(),
+            commands_of::<ProgressingReason>(),
+            commands_of::<StalledReason>(),
+        ]
+        .concat()
     }
 
     #[test]
     fn every_command_of_a_reason_can_be_pasted_or_is_left_out() {
         let pod = PodName { name: "api-7", container: Some("main") };
         let job = JobName { namespace: "pay", name: "api-migrate-1", has_pod: true };
-        let few = Placeholders { target: "api", namespace: Some("pay"), ..Placeholders::default() };
+        let flags = ClusterFlags::default().with("context", None, ["test"]);
+        let few = Placeholders {
+            target: "api",
+            cluster: Some(&flags),
+            namespace: Some("pay"),
+            ..Placeholders::default()
+        };
         let all = Placeholders {
             workload: Some("api-v2"),
             candidate: Some("v2"),
@@ -158,8 +173,10 @@ mod tests {
         };
 
         assert!(steps().len() > 50);
-        for step in steps().into_iter().chain(["kubectl release resume --all".to_owned()]) {
-            for command in [all.fill(&step).unwrap()].into_iter().chain(few.fill(&step)) {
+        for step in steps().into_iter().chain([NextStep::EndFreeze]) {
+            let show = |names: &Placeholders<'_>| names.show(names.suggest(step).first()?);
+            for command in [show(&all).unwrap()].into_iter().chain(show(&few)) {
+                assert!(command.ends_with(" --context=test"), "{command}");
                 assert!(
                     !command.contains(|c: char| c.is_ascii_uppercase() || c == '{'),
                     "{command}"
@@ -174,7 +191,7 @@ mod tests {
         let without_pod = JobName { has_pod: false, ..job };
         let failed = Explanation::from_reason(StalledReason::MigrationFailed);
         let commands = failed.commands_for(&Placeholders { job: Some(without_pod), ..few });
-        assert_eq!(commands[0], "kubectl describe job api-migrate-1 -n pay");
+        assert_eq!(commands[0], "kubectl describe job api-migrate-1 -n pay --context=test");
         assert!(StalledReason::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
         assert!(Rejection::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
     }
@@ -183,7 +200,8 @@ mod tests {
     fn an_explanation_fits_into_a_sentence_about_one_target() {
         let hold = Explanation::from_reason(HeldReason::OnHold);
         assert_eq!(hold.clause(), "updates are on hold");
-        assert_eq!(hold.commands("web", Some("pay")), ["kubectl release resume web -n pay"]);
+        let web = Placeholders { target: "web", namespace: Some("pay"), ..Placeholders::default() };
+        assert_eq!(hold.commands_for(&web), ["kubectl release resume web -n pay"]);
         assert!(
             Explanation::from_reason(StalledReason::RepositoryNotFound)
                 .clause()

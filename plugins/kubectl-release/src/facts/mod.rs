@@ -17,6 +17,7 @@ pub mod pause;
 pub mod pipeline;
 pub mod plan;
 pub mod pods;
+pub mod serving;
 pub mod setup;
 pub mod summary;
 pub mod timeline;

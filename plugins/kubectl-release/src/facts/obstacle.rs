@@ -7,15 +7,19 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _,
     conditions::find,
     reasons::{BlockedReason, HealthyReason},
-    target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep},
+    target::{
+        Attention, CandidateStatus, Gate, Note, ProgressingReason, StalledReason, TargetStatus,
+        UpdateStep,
+    },
 };
 pub use belay_engine::advice::is_block;
 use belay_engine::{
-    advice::{Explanation, PUBLISH, Placeholders, PodName, explain, stuck_candidate},
+    advice::{Explanation, Placeholders, PodName, Suggestion, explain, stuck_candidate},
     reverted::find_revert,
     slim::Pod,
     version::{Rank, TagPattern},
 };
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use super::{
@@ -73,19 +77,15 @@ impl StuckRelease {
         self.gated.as_ref().is_some_and(|gated| is_block(gated.gate))
     }
 
-    /// Returns the next step, unless the line already says what to do. It never lifts a block.
-    pub fn next_step(&self, name: &str, namespace: Option<&str>) -> Option<String> {
-        if self.is_blocked() {
-            return Some(PUBLISH.to_owned());
-        }
+    /// Returns the first step for its gate. A blocked release has none here, because what helps
+    /// depends on why it is blocked.
+    pub fn next_step(&self, placeholders: &Placeholders<'_>) -> Option<Suggestion> {
         let GatedTag { gate, tag } = self.gated.as_ref()?;
-        let names = Placeholders {
-            target: name,
-            namespace,
-            candidate: Some(tag),
-            ..Placeholders::default()
-        };
-        Explanation::from_reason(*gate).commands_for(&names).into_iter().next()
+        if is_block(*gate) {
+            return None;
+        }
+        let names = Placeholders { candidate: Some(tag), ..*placeholders };
+        Explanation::from_reason(*gate).suggestions(&names).into_iter().next()
     }
 }
 
@@ -142,6 +142,22 @@ pub fn outside_range<'s>(
         version.gate == Gate::Range
             && Rank::from_undated_tag(version.tag, &pattern).is_above(&running)
     })
+}
+
+/// Whether a migration runs, cannot start or has failed, on the target or in its group.
+pub fn is_stopped_by_migration(status: &TargetStatus) -> bool {
+    use StalledReason::{MigrationCannotStart, MigrationFailed, MigrationOverdue};
+
+    let summary = TargetSummary::from_status(Some(status));
+    let stall = summary.stalled.as_ref().and_then(|stalled| stalled.reason);
+    summary.migrating().is_some()
+        || matches!(stall, Some(MigrationCannotStart | MigrationFailed | MigrationOverdue))
+        || status.candidates.iter().any(|next| next.known_gate() == Some(Gate::WaitingForMigration))
+}
+
+/// Returns when the block of a version ends, so that Belay tries it again.
+pub fn next_try(status: &TargetStatus, tag: &str) -> Option<Timestamp> {
+    Some(status.blocked.iter().find(|block| block.from == tag)?.until.as_ref()?.0)
 }
 
 /// Returns the message of a note, if the status has that note.

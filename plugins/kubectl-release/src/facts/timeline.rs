@@ -41,7 +41,7 @@ pub struct TimelineRow {
 
 const HELD: &str = "held";
 const FROZEN: &str = "frozen";
-const DEPLOYED: &str = "deployed";
+pub const DEPLOYED: &str = "deployed";
 const FAILED: &str = "failed";
 const ROLLED_BACK: &str = "rolled-back";
 const ROLLING_BACK: &str = "rolling-back";

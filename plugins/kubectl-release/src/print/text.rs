@@ -1,7 +1,6 @@
 //! Lines made of styled spans. Every span is sanitized when it is printed, so no text from the
 //! cluster reaches the terminal unchecked.
 
-use belay_engine::advice::is_command;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{
@@ -26,8 +25,9 @@ fn words(mut text: &str) -> impl Iterator<Item = &str> {
 /// Returns the length of the first word or command in bytes, with the spaces before it.
 fn first_word_length(text: &str) -> usize {
     let word = text.trim_start_matches(' ').trim_start_matches('`');
+    let is_command = ["kubectl ", "helm "].iter().any(|program| word.starts_with(program));
     // A command contains spaces, so it ends only at what follows a command in Belay's messages.
-    let terminators: &[&str] = if is_command(word) { &["; ", "  ", "`", " ("] } else { &[" "] };
+    let terminators: &[&str] = if is_command { &["; ", "  ", "`", " ("] } else { &[" "] };
     let end = terminators.iter().filter_map(|end| word.find(end)).min().unwrap_or(word.len());
 
     // Punctuation after a command stays on its line.

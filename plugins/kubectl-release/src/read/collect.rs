@@ -79,6 +79,7 @@ impl Cluster {
             return Snapshot {
                 namespace: namespace.to_owned(),
                 name: name.to_owned(),
+                cluster_flags: self.flags.clone(),
                 target: Fact::Unknown(error.clone().into()),
                 ..Snapshot::default()
             };
@@ -121,6 +122,7 @@ impl Cluster {
         Snapshot {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
+            cluster_flags: self.flags.clone(),
             target: target.into(),
             releases: releases.objects.map(newest_first),
             rollbacks: rollbacks.objects.map(newest_first),

@@ -35,7 +35,7 @@ impl Cluster {
         // The newest record comes first, and the deployed one after it if that is different.
         let Some(secret) = secrets.last() else {
             let message = format!("there is no Helm release {release} in namespace {namespace}");
-            let hint = format!("helm list -n {} shows the names", quote(namespace));
+            let hint = self.flags.helm(format!("list -n {}", quote(namespace)));
             return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
         };
 
@@ -68,6 +68,6 @@ impl Cluster {
             .map(|target| self.read_snapshot(&target.namespace, &target.name, parts))
             .collect();
         let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
-        Installation::new(record, chart, containers, &snapshots, prefix)
+        Installation::new(record, chart, containers, &snapshots, prefix, &self.flags)
     }
 }

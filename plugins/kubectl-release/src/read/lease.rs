@@ -9,7 +9,12 @@ use std::{
     time::Duration,
 };
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::quote, target::TargetStatus};
+use belay_api::{
+    NamedValue as _,
+    annotations::AnnotationKey,
+    shell::{ClusterFlags, quote},
+    target::TargetStatus,
+};
 use futures::future::join_all;
 use http::StatusCode;
 use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimeParser};
@@ -39,6 +44,8 @@ pub struct Operator {
 /// An operator that does not run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
+    /// The operator's namespace.
+    pub namespace: String,
     /// What its Lease shows, and since when.
     pub description: String,
     /// The command that shows the operator's pods.
@@ -96,11 +103,15 @@ impl Operators {
     }
 }
 
+/// The command that shows the operator's pods, without the flags that choose the cluster.
+pub fn list_operator_pods(namespace: &str) -> String {
+    format!("kubectl get pods -n {} -l app.kubernetes.io/name=belay", quote(namespace))
+}
+
 impl Outage {
-    fn new(namespace: &str, description: String) -> Self {
-        let namespace = quote(namespace);
-        let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
-        Self { description, command }
+    fn new(namespace: &str, description: String, flags: &ClusterFlags) -> Self {
+        let command = list_operator_pods(namespace) + flags.for_kubectl();
+        Self { namespace: namespace.to_owned(), description, command }
     }
 
     /// Returns the lines that tell the user about the outage.
@@ -119,11 +130,16 @@ impl fmt::Display for Outage {
 impl Operator {
     /// Interprets an operator's Lease, which `instance` names as `NAMESPACE/NAME`. `now` is the API
     /// server's time, because this machine's clock may differ from the cluster's.
-    fn from_lease(instance: &str, lease: Option<&Lease>, now: Timestamp) -> Self {
+    fn from_lease(
+        instance: &str,
+        lease: Option<&Lease>,
+        now: Timestamp,
+        flags: &ClusterFlags,
+    ) -> Self {
         let namespace = instance.split('/').next().unwrap_or_default();
         let outage = describe_outage(instance, lease, now);
         Self {
-            outage: outage.map(|description| Outage::new(namespace, description)),
+            outage: outage.map(|description| Outage::new(namespace, description, flags)),
             poll_interval: lease.and_then(poll_interval),
         }
     }
@@ -190,7 +206,7 @@ impl Cluster {
             return None;
         }
         let namespace = operators.items().first()?.namespace()?;
-        Some(Outage::new(&namespace, "no pod of the operator is ready".to_owned()))
+        Some(Outage::new(&namespace, "no pod of the operator is ready".to_owned(), &self.flags))
     }
 
     /// Reads a Lease with a raw request, because the header `Date` gives the API server's time.
@@ -214,7 +230,12 @@ impl Cluster {
 
         let date = head.headers.get(http::header::DATE);
         let now = date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
-        Ok(Operator::from_lease(instance, lease.as_ref(), now.unwrap_or_else(Timestamp::now)))
+        Ok(Operator::from_lease(
+            instance,
+            lease.as_ref(),
+            now.unwrap_or_else(Timestamp::now),
+            &self.flags,
+        ))
     }
 }
 
@@ -234,7 +255,12 @@ mod tests {
             "spec": spec,
         });
         let lease = serde_json::from_value(lease).unwrap();
-        Operator::from_lease("ops/belay", Some(&lease), "2026-03-01T12:00:00Z".parse().unwrap())
+        Operator::from_lease(
+            "ops/belay",
+            Some(&lease),
+            "2026-03-01T12:00:00Z".parse().unwrap(),
+            &ClusterFlags::default(),
+        )
     }
 
     fn renewed(time: &str) -> Value {

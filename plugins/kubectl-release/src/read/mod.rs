@@ -1,6 +1,7 @@
 //! Reads from the API server. Each request has its own timeout. A value that cannot be read is
 //! [`Fact::Unknown`] with the reason, never absent.
 
+pub mod access;
 pub mod api;
 pub mod collect;
 pub mod fact;

@@ -1,10 +1,14 @@
 //! The objects of one target, read together.
 
 use belay_api::{
-    AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
-    annotations::DEFAULT_PREFIX, target::TargetStatus,
+    AnnotationPrefix, AutomatedRollbackPolicy, NextStep, Release, ReleaseTarget, Rollback,
+    annotations::DEFAULT_PREFIX, shell::ClusterFlags, target::TargetStatus,
 };
-use belay_engine::{plan::is_from_pipeline, slim::Pod};
+use belay_engine::{
+    advice::{Placeholders, Suggestion},
+    plan::is_from_pipeline,
+    slim::Pod,
+};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
 
@@ -17,8 +21,9 @@ use super::{
     slim::{Deployment, ReplicaSet},
 };
 use crate::{
+    Cluster,
     error::{Error, ErrorClass},
-    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::INSTALL_COMMAND},
+    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::install_command},
 };
 
 /// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
@@ -49,6 +54,8 @@ pub struct SnapshotParts {
 pub struct Snapshot {
     pub namespace: String,
     pub name: String,
+    /// The flags with which a suggested command reaches the cluster that this was read from.
+    pub cluster_flags: ClusterFlags,
     /// The ReleaseTarget, or `None` if it does not exist.
     pub target: Fact<Option<Object<ReleaseTarget>>>,
     /// The workload with its `managedFields`, or `None` if it does not exist.
@@ -76,7 +83,7 @@ pub struct Snapshot {
     pub group: Option<Group>,
     /// Itself, and then the other members of its group, if they were asked for.
     pub members: Vec<Self>,
-    /// The migration's Job that the status names, if that exists.
+    /// The Job of the migration that stops the next version, if that exists.
     pub migration_job: Option<MigrationJob>,
     /// Its autoscaler, if that is known to want more replicas than it may have.
     pub autoscaler_at_maximum: Option<AtMaximum>,
@@ -111,6 +118,22 @@ impl Snapshot {
         self.releases.values().find(|release| release.metadata.name.as_deref() == Some(name))
     }
 
+    /// Returns the names for commands that name only this target. `namespace` is set if they need
+    /// `-n`.
+    pub fn placeholders<'a>(&'a self, namespace: Option<&'a str>) -> Placeholders<'a> {
+        Placeholders {
+            target: &self.name,
+            namespace,
+            cluster: Some(&self.cluster_flags),
+            ..Placeholders::default()
+        }
+    }
+
+    /// Formats a step that names only this target and perhaps a version, always with `-n`.
+    pub fn command(&self, step: impl Into<Suggestion>) -> String {
+        self.placeholders(Some(&self.namespace)).show(&step.into()).unwrap_or_default()
+    }
+
     /// Returns the outage, if it is known that the target's operator does not run.
     pub fn outage(&self) -> Option<&Outage> {
         self.lease.outage(self.status())
@@ -122,7 +145,9 @@ impl Snapshot {
         match &self.target {
             Fact::Known(Some(target)) => Ok(&target.value),
             Fact::Known(None) => Err(self.missing_target_error()),
-            Fact::Unknown(UnknownReason::NotServed(message)) => Err(not_installed(message)),
+            Fact::Unknown(UnknownReason::NotServed(message)) => {
+                Err(not_installed(message, &self.cluster_flags))
+            }
             Fact::Unknown(UnknownReason::Forbidden(message)) => {
                 Err(Error::new(ErrorClass::Forbidden, message.as_str()).with_reason("Forbidden"))
             }
@@ -150,11 +175,11 @@ impl Snapshot {
             let cause = format!(
                 "a pipeline deploys {name}, and this command needs a workload that Belay follows"
             );
-            let hint = format!("kubectl release status {name} -n {namespace}");
+            let hint = self.command(NextStep::Status);
             return error.with_cause(cause).with_hint(hint);
         }
         if self.workload().is_none() {
-            return error.with_hint("kubectl release status -A");
+            return error.with_hint(self.cluster_flags.kubectl("release status -A"));
         }
 
         let hint = format!(
@@ -196,16 +221,18 @@ impl Snapshot {
     }
 }
 
-/// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
-pub fn explain_not_installed(error: Error) -> Error {
-    match error.reason.as_deref() {
-        Some(NOT_SERVED) => not_installed(&error.message),
-        _ => error,
+impl Cluster {
+    /// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
+    pub fn explain_not_installed(&self, error: Error) -> Error {
+        match error.reason.as_deref() {
+            Some(NOT_SERVED) => not_installed(&error.message, &self.flags),
+            _ => error,
+        }
     }
 }
 
-fn not_installed(cause: &str) -> Error {
+fn not_installed(cause: &str, flags: &ClusterFlags) -> Error {
     Error::new(ErrorClass::NotFound, "Belay is not installed in this cluster")
         .with_cause(cause)
-        .with_hint(INSTALL_COMMAND)
+        .with_hint(install_command(flags))
 }

@@ -1,9 +1,12 @@
 //! Reads the objects around a target: its migration's Job, its autoscaler, its namespace, and the
 //! other workloads there. They only add advice, so what the user may not read is left out.
 
-use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
-    hold::stops_updates, migration::JOB_LABEL, stored::job_in, workload::WorkloadKind,
+    annotations::annotation,
+    hold::stops_updates,
+    migration::{JOB_LABEL, first_job_name},
+    workload::WorkloadKind,
 };
 use futures::{future::join_all, join};
 use k8s_openapi::api::{
@@ -11,7 +14,7 @@ use k8s_openapi::api::{
     batch::v1::Job,
     core::v1::{Namespace, Pod},
 };
-use kube::api::ListParams;
+use kube::{ResourceExt as _, api::ListParams};
 
 use super::{
     api::{api_resource, workload_resource},
@@ -23,6 +26,7 @@ use crate::{
     facts::{
         autoscaler::AtMaximum,
         left_behind::{self, LeftBehind, Neighbour, versions_differ},
+        obstacle::is_stopped_by_migration,
     },
 };
 
@@ -36,7 +40,7 @@ impl Cluster {
         let prefix_flag = None;
         let prefix = snapshot.prefix(prefix_flag);
         let (job, at_maximum, mut left_behind, is_frozen) = join!(
-            self.read_migration_job(snapshot),
+            self.read_migration_job(snapshot, &prefix),
             self.find_autoscaler_at_maximum(snapshot),
             self.find_left_behind(&snapshot.namespace, &prefix),
             self.is_frozen(&snapshot.namespace, &prefix)
@@ -50,29 +54,35 @@ impl Cluster {
         snapshot.is_frozen = is_frozen == Some(true);
     }
 
-    /// Returns the migration's Job that the status names, unless it is known to be gone.
-    async fn read_migration_job(&self, snapshot: &Snapshot) -> Option<MigrationJob> {
-        // The status has no field for the Job. Only its messages name it.
+    /// Returns the newest Job that migrates to one of the waiting versions.
+    async fn read_migration_job(
+        &self,
+        snapshot: &Snapshot,
+        prefix: &AnnotationPrefix,
+    ) -> Option<MigrationJob> {
         let status = snapshot.status()?;
-        let conditions = status.conditions.iter().map(|condition| &condition.message);
-        let candidates =
-            status.candidates.iter().filter_map(|candidate| candidate.message.as_ref());
-        let name = conditions.chain(candidates).find_map(|message| job_in(message))?;
-
-        let namespace = &snapshot.namespace;
-        let job_kind = api_resource::<Job>();
-        let pod_kind = api_resource::<Pod>();
-        let pods_of_job = ListParams::default().labels(&format!("{JOB_LABEL}={name}")).limit(1);
-        let (job, pods) = join!(
-            self.get(&job_kind, Some(namespace), name),
-            self.list(&pod_kind, Some(namespace), &pods_of_job)
-        );
-        if matches!(job, Ok(None)) {
+        if !is_stopped_by_migration(status) {
             return None;
         }
+        let group = annotation(&snapshot.workload()?.metadata, prefix, AnnotationKey::Group);
+        let tags = status
+            .candidates
+            .iter()
+            .filter(|candidate| candidate.known_gate() != Some(Gate::Lower));
+        let names: Vec<_> =
+            tags.map(|candidate| first_job_name(&snapshot.name, group, &candidate.tag)).collect();
 
+        let namespace = &snapshot.namespace;
+        let migrations = ListParams::default().labels(&prefix.key(AnnotationKey::Migration));
+        let mut jobs =
+            self.list(&api_resource::<Job>(), Some(namespace), &migrations).await.ok()?;
+        jobs.retain(|job| names.iter().any(|name| job.name_any().starts_with(name)));
+        let (_, name) = jobs.iter().map(|job| (job.creation_timestamp(), job.name_any())).max()?;
+
+        let pods_of_job = ListParams::default().labels(&format!("{JOB_LABEL}={name}")).limit(1);
+        let pods = self.list(&api_resource::<Pod>(), Some(namespace), &pods_of_job).await;
         let has_pod = pods.is_ok_and(|pods| !pods.is_empty());
-        Some(MigrationJob { namespace: namespace.clone(), name: name.to_owned(), has_pod })
+        Some(MigrationJob { namespace: namespace.clone(), name, has_pod })
     }
 
     async fn find_autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {

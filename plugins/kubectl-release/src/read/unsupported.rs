@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, shell::ClusterFlags};
 use belay_engine::workload::WorkloadKind;
 use belay_render_rules::review::describe_kind_limit;
 use futures::future::join_all;
@@ -22,10 +22,7 @@ use super::{
 use crate::{
     Cluster,
     error::{Error, ErrorClass},
-    facts::{
-        live::pod_metadata,
-        setup::{SetupProblem, misplaced_annotations},
-    },
+    facts::{live::pod_metadata, setup::misplaced_annotations},
 };
 
 /// A workload that is not followed although it has the annotation `repo`.
@@ -55,7 +52,11 @@ pub struct WorkloadSearch<Found> {
 }
 
 impl AnnotatedWorkload {
-    fn into_unfollowed(self, prefix: &AnnotationPrefix) -> UnfollowedWorkload {
+    fn into_unfollowed(
+        self,
+        prefix: &AnnotationPrefix,
+        flags: &ClusterFlags,
+    ) -> UnfollowedWorkload {
         let Self { kind, namespace, name, .. } = self;
         let key = prefix.key(AnnotationKey::Repo);
         let kind_name = &kind.kind;
@@ -67,8 +68,8 @@ impl AnnotatedWorkload {
         let fix = if is_followable {
             format!("add {kind_name} to `kinds`; if it is there, check that the operator runs")
         } else {
-            let remove = format!("kubectl annotate {} {name} -n {namespace}", resource_name(&kind));
-            format!("update its image yourself, and run: {remove} {key}-")
+            let remove = format!("annotate {} {name} -n {namespace} {key}-", resource_name(&kind));
+            format!("update its image yourself, and run: {}", flags.kubectl(remove))
         };
 
         let message = format!("the {kind_name} {name} has {key}, but is not followed: {why}");
@@ -88,7 +89,8 @@ impl Cluster {
         let WorkloadSearch { workloads, errors } =
             self.list_annotated(namespace, name, prefix).await;
         let unfollowed = workloads.into_iter().filter(|workload| workload.target.is_none());
-        let workloads = unfollowed.map(|workload| workload.into_unfollowed(prefix)).collect();
+        let workloads =
+            unfollowed.map(|workload| workload.into_unfollowed(prefix, &self.flags)).collect();
         WorkloadSearch { workloads, errors }
     }
 
@@ -115,16 +117,15 @@ impl Cluster {
                 .is_some_and(|metadata| metadata["annotations"].get(&key).is_some());
             if is_on_template
                 && !workload.annotations().contains_key(&key)
-                && let Some(SetupProblem { message, fixes, .. }) =
-                    misplaced_annotations(&workload, prefix)
+                && let Some(problem) = misplaced_annotations(&workload, prefix)
                 && let Some(namespace) = workload.namespace()
             {
                 let name = workload.name_any();
                 unfollowed.push(UnfollowedWorkload {
                     namespace,
                     name,
-                    message,
-                    fix: fixes.concat(),
+                    fix: problem.command(&self.flags).unwrap_or_default(),
+                    message: problem.message,
                 });
             }
         }
@@ -262,11 +263,12 @@ impl Cluster {
                 let kind = &workload.kind.kind;
                 let error =
                     not_found(format!("the target of the {kind} {name} is called {target}"));
-                return Some(
-                    error.with_hint(format!("kubectl release status {target} -n {namespace}")),
-                );
+                return Some(error.with_hint(
+                    self.flags.kubectl(format!("release status {target} -n {namespace}")),
+                ));
             }
-            let UnfollowedWorkload { message, fix, .. } = workload.into_unfollowed(prefix);
+            let UnfollowedWorkload { message, fix, .. } =
+                workload.into_unfollowed(prefix, &self.flags);
             return Some(not_found(message).with_hint(fix));
         }
 

@@ -1,6 +1,6 @@
 //! `adopt`: lets the operator take the image over, once, from its current field manager.
 
-use belay_api::{ReleaseTarget, annotations::AnnotationKey};
+use belay_api::{NextStep, ReleaseTarget, annotations::AnnotationKey};
 use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::Identity;
 use clap::Args;
@@ -68,7 +68,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     }
 
     print_result(&object, "adopted", &args.change, session)?;
-    session.out.print_note(format!("hint: {}", target.watch_command()))?;
+    session.out.print_note(format!("hint: {}", target.command(NextStep::Watch)))?;
     Ok(Exit::Done)
 }
 
@@ -95,7 +95,7 @@ pub(super) fn find_adoption(target: &Target) -> Result<Option<Adoption>, Error> 
     let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
-            .with_hint(target.why_command()));
+            .with_hint(target.command(NextStep::Why)));
     }
 
     let other_owners = other_owners(&containers, &target.live.operator_manager);
@@ -173,7 +173,7 @@ async fn await_end_of_stall(target: &Target) -> Result<(), Error> {
             ),
         ),
     };
-    Err(error.with_hint(target.why_command()))
+    Err(error.with_hint(target.command(NextStep::Why)))
 }
 
 /// Whether the ReleaseTarget is no longer stalled. That includes one that has been deleted.

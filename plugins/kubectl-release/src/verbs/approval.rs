@@ -1,6 +1,6 @@
 //! Code shared by the verbs that approve or reject a version for a target and its group.
 
-use belay_api::{Release, annotations::AnnotationKey, target::CandidateStatus};
+use belay_api::{NextStep, Release, annotations::AnnotationKey, target::CandidateStatus};
 use belay_engine::{approval::Rejected, history::name};
 use kube::{ResourceExt as _, api::Patch};
 use serde_json::json;
@@ -39,7 +39,7 @@ impl Target {
         let tags = if tags.is_empty() { "none".to_owned() } else { tags.join(", ") };
         Err(Error::usage(format!("{text} is not a candidate of {}", self.snapshot.name))
             .with_cause(format!("Belay sees: {tags}"))
-            .with_hint(self.why_command()))
+            .with_hint(self.command(NextStep::Why)))
     }
 
     /// Returns who has rejected `version` on this member of the group.

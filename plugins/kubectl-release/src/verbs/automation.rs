@@ -1,6 +1,6 @@
 //! Prints the rows about analysis, policies and the targets of pipelines, for `status` and `why`.
 
-use belay_engine::advice::plugin_verb;
+use belay_api::NextStep;
 
 use super::display::VALUE_COLUMN;
 use crate::{
@@ -18,11 +18,10 @@ pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_
     let mut commands = Vec::new();
     for explanation in rows.iter().filter_map(|row| row.explanation) {
         let placeholders = collect_placeholders(snapshot, &prefix, namespace, session.out.now());
-        commands.extend(explanation.commands_for(&placeholders));
+        let mut steps = explanation.suggestions(&placeholders);
+        steps.retain(|step| !step.shows_status() && !step.is(NextStep::Why));
+        commands.extend(steps.iter().filter_map(|step| placeholders.show(step)));
     }
-    commands.retain(|command| {
-        plugin_verb(command) != Some("status") && plugin_verb(command) != Some("why")
-    });
     commands
 }
 

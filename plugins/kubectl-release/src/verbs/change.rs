@@ -13,7 +13,7 @@ use crate::{
     Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
     print::{Line, Paint, object},
-    read::{lease::Outage, snapshot::explain_not_installed},
+    read::lease::Outage,
 };
 
 /// How long to wait for the operator to act.
@@ -38,7 +38,7 @@ pub(super) fn warn_of_outages<'o>(
     outages: impl IntoIterator<Item = &'o Outage>,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    for Outage { description, command } in outages {
+    for Outage { description, command, .. } in outages {
         let warning = Line::styled(Paint::Warn, "warning: ");
         session.out.print_note(
             warning.plain(format!("{description}: this waits until an operator runs")),
@@ -57,7 +57,7 @@ pub(super) async fn list_selected_targets(
     let targets = cluster
         .list_targets(Some(&cluster.namespace), selector)
         .await
-        .map_err(explain_not_installed)?;
+        .map_err(|error| cluster.explain_not_installed(error))?;
     if targets.is_empty() {
         session.out.print_note("No targets found.")?;
     }

@@ -1,6 +1,6 @@
 //! How the verbs that read show times, labelled lines and values that are unknown.
 
-use belay_api::AnnotationPrefix;
+use belay_api::{AnnotationPrefix, shell::ClusterFlags};
 use jiff::Timestamp;
 
 use crate::{
@@ -31,6 +31,7 @@ pub(crate) struct DisplayOptions {
     pub(crate) is_wide: bool,
     /// The value of `-n`, if suggested commands need it.
     pub(crate) namespace_flag: Option<String>,
+    pub(crate) cluster_flags: ClusterFlags,
     /// The value of `--annotation-prefix`.
     pub(crate) prefix_flag: Option<AnnotationPrefix>,
     pub(crate) style: Style,
@@ -47,6 +48,7 @@ impl DisplayOptions {
             shows_all_revisions: false,
             is_wide: false,
             namespace_flag: None,
+            cluster_flags: global.cluster.flags_to_repeat(),
             prefix_flag: global.annotation_prefix.clone(),
             style: Style::default(),
             columns: None,

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix,
+    annotations::AnnotationKey,
+    shell::{ClusterFlags, quote},
+};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     ResourceExt as _,
@@ -20,7 +24,6 @@ use crate::{
     read::{
         api::api_resource,
         fleet::{Depth, Fleet, ListedTarget, prefix_of},
-        snapshot::explain_not_installed,
     },
 };
 
@@ -57,7 +60,7 @@ pub(super) async fn run(
     let fleet = cluster
         .read_fleet(scope, selector, depth, prefix_flag.as_ref())
         .await
-        .map_err(explain_not_installed)?;
+        .map_err(|error| cluster.explain_not_installed(error))?;
     let prefixes = prefixes_in_use(&fleet, prefix_flag.as_ref());
 
     let mut namespaces = namespaces_in_scope(&fleet, scope);
@@ -110,7 +113,7 @@ pub(super) async fn run(
 
     note_unaffected(&fleet, prefix_flag.as_ref(), session)?;
     if is_freeze && any_succeeded {
-        session.out.print_note(resume_hint(scope))?;
+        session.out.print_note(resume_hint(scope, &cluster.flags))?;
     }
     Ok(exit)
 }
@@ -137,11 +140,12 @@ fn print_write(
     print_result(object, outcome, change, session)
 }
 
-fn resume_hint(scope: Option<&str>) -> String {
-    match scope {
-        Some(namespace) => format!("hint: kubectl release resume --all -n {namespace}"),
-        None => "hint: kubectl release resume --all -A".to_owned(),
-    }
+fn resume_hint(scope: Option<&str>, flags: &ClusterFlags) -> String {
+    let scope = match scope {
+        Some(namespace) => format!("-n {}", quote(namespace)),
+        None => "-A".to_owned(),
+    };
+    format!("hint: {}", flags.kubectl(format!("release resume --all {scope}")))
 }
 
 /// Says that there are no targets, or which ones keep a hold of their own. Only a resume names

@@ -1,6 +1,6 @@
 //! `hold`: stops updates of a target, or of a namespace.
 
-use belay_api::{annotations::AnnotationKey, shell::quote};
+use belay_api::{NextStep, annotations::AnnotationKey};
 use clap::Args;
 
 use super::{
@@ -125,15 +125,14 @@ fn print_notes(
         session.out.print_note(format!("note: this also stops updates of {others}"))?;
     }
 
-    let target_args = target.command_args();
-    let mut hint = format!("kubectl release resume {target_args}");
+    let mut hint = target.command(NextStep::Resume);
     if value != HOLD_WITHOUT_TAG && !is_same_tag(running, value) {
         session
             .out
             .print_note(format!("note: {name} runs {running}; a hold moves nothing by itself"))?;
         let destination = Destination::Named(value.to_owned());
         if can_roll_back(&target.snapshot, &target.prefix, &destination, session.out.now()) {
-            hint = format!("kubectl release rollback {target_args} --to {}", quote(value));
+            hint = target.version_command(NextStep::RollBackToHeld, value);
         } else {
             session.out.print_note(format!(
                 "note: no rollback can go to {value}; to run it, set the image yourself"

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     Cluster, Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun, KeyValue, parse_pair},
-    read::{api::api_resource, snapshot::explain_not_installed},
+    read::api::api_resource,
 };
 
 #[derive(Debug, Clone, Args)]
@@ -113,9 +113,9 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
             revision.name
         );
         let namespace = &cluster.namespace;
-        let hint = format!(
-            "kubectl delete releases.belay.dev {name} -n {namespace}, then record it again"
-        );
+        let delete =
+            cluster.flags.kubectl(format!("delete releases.belay.dev {name} -n {namespace}"));
+        let hint = format!("delete it, and then record it again: {delete}");
         return Err(Error::other(message).with_hint(hint));
     }
     Ok(Exit::Done)
@@ -126,14 +126,14 @@ async fn refuse_followed_target(cluster: &Cluster, target: &str) -> Result<(), E
     let existing = cluster
         .get(&kind, Some(&cluster.namespace), target)
         .await
-        .map_err(explain_not_installed)?;
+        .map_err(|error| cluster.explain_not_installed(error))?;
     if existing.is_none() {
         return Ok(());
     }
 
     let message =
         format!("record {target}: Belay follows its workload, and records its Releases itself");
-    Err(Error::other(message).with_hint(format!("kubectl release leave {target}")))
+    Err(Error::other(message).with_hint(cluster.kubectl(format!("release leave {target}"))))
 }
 
 /// Creates the Release, or patches its labels and annotations if it already exists.

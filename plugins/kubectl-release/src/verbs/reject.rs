@@ -3,7 +3,7 @@
 //! That version may have no Release, so the rejection is an annotation on another Release of the
 //! target, usually the active one. In a group, every member records it.
 
-use belay_api::{Release, annotations::AnnotationKey, shell::quote};
+use belay_api::{NextStep, Release, annotations::AnnotationKey};
 use belay_engine::approval::Rejected;
 use clap::Args;
 use jiff::Timestamp;
@@ -49,8 +49,6 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
 
     let rejecter = identity::look_up_user(&target.cluster, session).await;
-    let target_args = target.command_args();
-    let quoted = quote(version);
     for release in releases {
         target
             .annotate_release(release, AnnotationKey::Rejected, args.change.dry_run, |stored| {
@@ -59,16 +57,14 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
                 Rejected::to_annotation(others.chain([Rejected { tag: version, by: &rejecter }]))
             })
             .await
-            .map_err(|error| {
-                error.with_hint(format!("kubectl release reject {target_args} {quoted}"))
-            })?;
+            .map_err(|error| error.with_hint(target.version_command(NextStep::Reject, &version)))?;
     }
 
     print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
     if let Some(others) = target.describe_other_members() {
         session.out.print_note(format!("note: this also holds for {others}"))?;
     }
-    let undo = format!("kubectl release resume {target_args} --allow {quoted}");
+    let undo = target.version_command(NextStep::Allow, &version);
     session.out.print_note(format!("hint: to undo it: {undo}"))?;
     Ok(Exit::Done)
 }
@@ -88,9 +84,9 @@ fn releases_to_annotate<'t>(
             // A rollback depends on the whole group, which a member's own snapshot lacks.
             let member = &Snapshot { members: members.to_vec(), ..member.clone() };
             let hint = if can_roll_back(member, &target.prefix, &Destination::LastHealthy, now) {
-                format!("kubectl release rollback {name} -n {}", member.namespace)
+                member.command(NextStep::RollBack)
             } else {
-                NO_DESTINATION.to_owned()
+                member.command(NO_DESTINATION)
             };
             return Err(
                 Error::other(format!("reject {version}: {name} runs it already")).with_hint(hint)
@@ -100,7 +96,7 @@ fn releases_to_annotate<'t>(
         let Some(release) = running_release(member).or_else(|| member.releases.values().next())
         else {
             let message = format!("reject {version}: {name} has no Release to record that in");
-            let hint = format!("kubectl release hold {}", target.command_args());
+            let hint = target.command(NextStep::Hold);
             return Err(Error::other(message).with_hint(hint));
         };
         // A member that already has the rejection keeps it, with the name of whoever made it.

@@ -3,9 +3,8 @@
 use std::pin::pin;
 
 use belay_api::{
-    AnnotationPrefix, Release,
+    AnnotationPrefix, NextStep, Release,
     annotations::AnnotationKey,
-    shell::quote,
     target::{CandidateStatus, Gate, StalledReason},
 };
 use belay_engine::{annotations::annotation, block::Block};
@@ -128,8 +127,11 @@ async fn resume_target(
     let object = target.annotate(&changes, dry_run).await?;
 
     print_result(&object, "resumed", &args.change, session)?;
-    let hint =
-        if target.snapshot.is_frozen { end_freeze_hint(&target) } else { target.watch_command() };
+    let hint = if target.snapshot.is_frozen {
+        end_freeze_hint(&target)
+    } else {
+        target.command(NextStep::Watch)
+    };
     session.out.print_note(format!("hint: {hint}"))?;
     Ok(Exit::Done)
 }
@@ -154,7 +156,7 @@ fn report_unchanged(
             "note: it is Stalled ({}): {}",
             cause.reason_text, cause.message
         ))?;
-        session.out.print_note(format!("hint: {}", target.why_command()))?;
+        session.out.print_note(format!("hint: {}", target.command(NextStep::Why)))?;
     }
     print_result(&target.workload, "unchanged", change, session)?;
     Ok(Exit::Done)
@@ -191,8 +193,8 @@ fn rejected_in_group_by<'t>(target: &'t Target, tag: &str) -> Option<&'t str> {
 
 fn end_freeze_hint(target: &Target) -> String {
     format!(
-        "to end the freeze for all its targets: kubectl release resume --all -n {}",
-        target.snapshot.namespace
+        "to end the freeze for all its targets: {}",
+        target.snapshot.command(NextStep::EndFreeze)
     )
 }
 
@@ -206,6 +208,14 @@ fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
     if let Some(next) = candidates.iter().find(|candidate| is_unblocked_by_resume(candidate, allow))
     {
+        // `--allow` lifts this gate only for some causes, such as an image that is far older than
+        // the running one.
+        if next.known_gate() == Some(Gate::Pattern) {
+            return format!(
+                "{}, unless its tag has another form than those that Belay follows",
+                next.tag
+            );
+        }
         let may_wait = target.annotation(AnnotationKey::Approval).is_some()
             || target.annotation(AnnotationKey::Window).is_some();
         if may_wait {
@@ -234,18 +244,9 @@ fn is_unblocked_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> b
     let is_allowed = allow.is_some_and(|allow| is_same_tag(allow, &candidate.tag));
     match gate.known() {
         Some(Gate::Hold) => true,
-        Some(Gate::Blocked | Gate::FailedElsewhere) => is_allowed,
-        Some(Gate::Pattern) => is_allowed && can_be_allowed(candidate),
+        Some(Gate::Blocked | Gate::FailedElsewhere | Gate::Pattern) => is_allowed,
         _ => false,
     }
-}
-
-/// Whether `--allow` lifts the gate `Pattern` for this candidate. It does for some causes, such as
-/// an image that is far older than the running one, but not for a tag that `tag-pattern` excludes.
-/// The status has no field for the cause, but the operator's message suggests the option where it
-/// helps.
-fn can_be_allowed(candidate: &CandidateStatus) -> bool {
-    candidate.message.as_ref().is_some_and(|message| message.contains("--allow"))
 }
 
 /// Resets an `allow` that was already used. The operator must see the annotation removed before the
@@ -276,10 +277,9 @@ async fn reset_allow(
         let seconds = OPERATOR_TIMEOUT.as_secs();
         let message =
             format!("the operator has not cleared the used `allow: {tag}` within {seconds}s");
-        let again =
-            format!("kubectl release resume {} --allow {}", target.command_args(), quote(tag));
+        let again = target.version_command(NextStep::Allow, tag);
         return Err(Error::new(ErrorClass::Timeout, message)
-            .with_hint("kubectl release doctor")
+            .with_hint(target.command(NextStep::Doctor))
             .with_hint(format!("then again: {again}")));
     };
     result.map_err(|error| Error::other(format!("watch the blocked Releases: {error}")))

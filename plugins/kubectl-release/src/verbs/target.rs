@@ -1,7 +1,11 @@
 //! The target that a verb changes: how it is read, patched, and named in suggested commands.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::CandidateStatus};
-use belay_engine::{advice::in_namespace, annotations::Source, version::VersionId};
+use belay_api::{AnnotationPrefix, NextStep, annotations::AnnotationKey, target::CandidateStatus};
+use belay_engine::{
+    advice::{Placeholders, Suggestion},
+    annotations::Source,
+    version::VersionId,
+};
 use kube::api::{DynamicObject, Patch};
 use serde_json::{Value, json};
 
@@ -106,7 +110,7 @@ impl Target {
         let name = &self.snapshot.name;
         let message =
             format!("{name} follows the tag {fixed_tag}, and {text} is none of its digests");
-        let hint = format!("kubectl release history {}", self.command_args());
+        let hint = self.command(NextStep::History);
         Err(Error::usage(message).with_hint(hint))
     }
 
@@ -114,16 +118,13 @@ impl Target {
         TargetRef { cluster: &self.cluster, snapshot: &self.snapshot }
     }
 
-    pub(super) fn command_args(&self) -> String {
-        self.to_ref().command_args()
+    pub(super) fn command(&self, step: impl Into<Suggestion>) -> String {
+        self.to_ref().command(step)
     }
 
-    pub(super) fn why_command(&self) -> String {
-        format!("kubectl release why {}", self.command_args())
-    }
-
-    pub(super) fn watch_command(&self) -> String {
-        self.to_ref().watch_command()
+    /// Formats a suggested command that names a version.
+    pub(super) fn version_command(&self, step: NextStep, tag: &str) -> String {
+        self.command(Suggestion::for_version(step, tag))
     }
 
     pub(super) fn heading(&self, action: &str) -> Line {
@@ -196,23 +197,18 @@ pub(super) struct TargetRef<'a> {
 }
 
 impl TargetRef<'_> {
-    /// Formats the target for a suggested command: `web -n shop`, or `web` in the context's
-    /// namespace.
-    pub(super) fn command_args(self) -> String {
-        in_namespace(&self.snapshot.name, self.namespace_flag())
-    }
-
-    pub(super) fn watch_command(self) -> String {
-        format!("kubectl release status {} -w", self.command_args())
+    /// Formats a suggested command for this target.
+    pub(super) fn command(self, step: impl Into<Suggestion>) -> String {
+        self.placeholders().show(&step.into()).unwrap_or_default()
     }
 
     /// Returns the next steps of a reason, as commands for this target.
     pub(super) fn suggested_commands(self, explanation: Explanation) -> Vec<String> {
-        explanation.commands(&self.snapshot.name, self.namespace_flag())
+        explanation.commands_for(&self.placeholders())
     }
 
-    fn namespace_flag(&self) -> Option<&str> {
-        self.cluster.flag_for_namespace(&self.snapshot.namespace)
+    fn placeholders(&self) -> Placeholders<'_> {
+        self.snapshot.placeholders(self.cluster.flag_for_namespace(&self.snapshot.namespace))
     }
 
     /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.

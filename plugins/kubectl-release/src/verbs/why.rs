@@ -1,7 +1,6 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
-use belay_api::{AnnotationPrefix, target::Note};
-use belay_engine::advice::plugin_verb;
+use belay_api::{AnnotationPrefix, NextStep, target::Note};
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -103,14 +102,14 @@ impl WhyReport {
         let diagnosis = Diagnosis::new(snapshot, &prefix, namespace, now);
         let chain = Chain::new(snapshot, &prefix, &diagnosis, now);
 
+        // Do not suggest the command that the user has just run.
+        let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.is(NextStep::Why));
         let mut report = Self {
             title: chain.title,
-            next_steps: diagnosis.next_steps.clone(),
+            next_steps: steps.map(|step| step.text.clone()).collect(),
             retry: diagnosis.retry.clone(),
             ..Self::default()
         };
-        // Do not suggest the command that the user has just run.
-        report.next_steps.retain(|step| plugin_verb(step) != Some("why"));
         if snapshot.outage().is_some() {
             report.cause = Some(OUTAGE_CAUSE.to_owned());
         } else if let Some(cause) = &diagnosis.cause {

@@ -38,6 +38,6 @@ fn describe_lost_settings(
         quote(&format!("{}/{}", workload.kind.as_str().to_lowercase(), workload.name)),
         assignments.collect::<Vec<_>>().join(" "),
         quote(&workload.namespace),
-        settings.kubectl_flags,
+        settings.cluster_flags.for_kubectl(),
     ))
 }

@@ -162,7 +162,7 @@ impl RollbackCheck<'_> {
         if let Some(first) = stripped.first()
             && !dangers.is_empty()
         {
-            let advice = rollback::how_to_go_back(first.record());
+            let advice = rollback::how_to_go_back(first.record(), settings);
             return Err(RunError::RollbackWouldFail { dangers, advice });
         }
         Ok(())
@@ -170,7 +170,7 @@ impl RollbackCheck<'_> {
 
     fn report_danger(&self, danger: &Danger, previous: PreviousObject<'_>, report: &mut Report) {
         let record = previous.record();
-        let advice = rollback::how_to_go_back(record);
+        let advice = rollback::how_to_go_back(record, &self.run.settings);
 
         // An image is accepted if an option lets the chart's image replace the running one. There
         // is no safer way to apply such an image, so `--strict` must not refuse it.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey};
+use belay_api::{NamedValue as _, annotations::AnnotationKey, shell::ClusterFlags};
 use belay_connect::{file, helm_record::UnsupportedDriver};
 use belay_render_rules::{ApplyMode, FetchError, history::History, record::Record};
 use jiff::Timestamp;
@@ -61,7 +61,7 @@ pub(crate) struct Observed {
     pub(crate) namespace: String,
     pub(crate) release: Option<String>,
     /// What `kubectl` needs to reach the same cluster.
-    pub(crate) kubectl_flags: String,
+    pub(crate) cluster_flags: ClusterFlags,
     /// When the cluster was read, if it was.
     pub(crate) read_at: Option<Timestamp>,
     /// How Helm will apply the manifests. It is absent if the run had no object to read.
@@ -78,7 +78,7 @@ impl Default for Observed {
         Self {
             namespace: String::new(),
             release: None,
-            kubectl_flags: String::new(),
+            cluster_flags: ClusterFlags::default(),
             read_at: None,
             apply: None,
             workloads: BTreeMap::new(),

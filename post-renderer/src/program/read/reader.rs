@@ -1,8 +1,12 @@
 //! Reads live objects from the cluster, or from the `--live` file.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
-use belay_api::shell::quote;
+use belay_api::shell::ClusterFlags;
+use belay_connect::redact::without_user;
 use belay_render_rules::{FetchError, hooks, replicas::ApiKind};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -227,7 +231,7 @@ fn observe_cluster(
 
     let mut observed = Observed {
         namespace: destination.namespace.value,
-        kubectl_flags: kubectl_flags(location.access),
+        cluster_flags: cluster_flags(location.access),
         ..Observed::default()
     };
     read_workloads(&mut observed, scanned, |keys| {
@@ -236,13 +240,20 @@ fn observe_cluster(
     Ok((Reader { connection: Some(Connection { cluster, runtime }), saved: Vec::new() }, observed))
 }
 
-/// The flags with which `kubectl` reaches the same cluster, each after a space.
-fn kubectl_flags(Access { kubeconfig, context, .. }: Access) -> String {
-    let flags = [
-        kubeconfig.map(|path| format!("--kubeconfig={}", path.value.display())),
-        context.map(|name| format!("--context={}", name.value)),
-    ];
-    flags.iter().flatten().flat_map(|flag| [" ".into(), quote(flag)]).collect()
+/// The flags with which a suggested command reaches the same cluster, as the same user.
+fn cluster_flags(access: Access) -> ClusterFlags {
+    let shown = |path: Sourced<PathBuf>| path.value.display().to_string();
+    ClusterFlags::default()
+        .with("kubeconfig", Some("kubeconfig"), access.kubeconfig.map(shown))
+        .with("context", Some("kube-context"), access.context.map(|name| name.value))
+        .with("server", Some("kube-apiserver"), access.server.map(|url| without_user(&url.value)))
+        .with("certificate-authority", Some("kube-ca-file"), access.ca_file.map(shown))
+        .with("as", Some("kube-as-user"), access.as_user.map(|name| name.value))
+        .with(
+            "as-group",
+            Some("kube-as-group"),
+            access.as_groups.into_iter().flat_map(|names| names.value),
+        )
 }
 
 fn observe_file(

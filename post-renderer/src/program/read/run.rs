@@ -127,7 +127,7 @@ impl<'a> Run<'a> {
                 && !helm.is_some_and(|helm| helm.no_hooks),
             take_ownership: helm.is_some_and(|helm| helm.take_ownership),
             offline: cli.offline,
-            kubectl_flags: observed.kubectl_flags.clone(),
+            cluster_flags: observed.cluster_flags.clone(),
         };
         Self { context, manifest, observed, revisions, workloads, hooks, settings, is_helm_4 }
     }

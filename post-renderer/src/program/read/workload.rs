@@ -15,6 +15,7 @@ use belay_render_rules::{
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, image::ImageRef, is_helm,
+    is_interactive_tool,
 };
 use serde_json::json;
 
@@ -166,9 +167,9 @@ impl<'a> Workload<'a> {
         // `kubectl rollout undo` brings back the values of an old ReplicaSet, which nobody has
         // chosen, so the chart's value wins over them. A hold stays, however it came about.
         let is_undone = key != AnnotationKey::Hold
-            && owners
-                .iter()
-                .any(|owner| owner.manager == "kubectl" && owner.operation == Operation::Update);
+            && owners.iter().any(|owner| {
+                is_interactive_tool(&owner.manager) && owner.operation == Operation::Update
+            });
         let is_unchanged = !self.revisions.is_empty()
             && self.revisions.iter().all(|revision| revision.has_rendered(&path, &chart.into()));
         Some(Setting {

@@ -6,11 +6,11 @@
 mod next_step;
 mod release;
 mod rollback;
+mod situation;
 mod target;
 
 use belay_api::{
-    AnnotationPrefix, NamedValue, Release, Rollback, annotations::AnnotationKey, limits,
-    target::TargetStatus,
+    NamedValue, Release, Rollback, annotations::AnnotationKey, limits, target::TargetStatus,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -18,8 +18,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use super::{Event, EventKind, GithubSite};
 use crate::{
     annotations::annotation,
+    group::Group,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
     migration::{has_succeeded, newer_schema_warning},
+    settings::Settings,
     text,
     version::{Rank, TagPattern},
     workload::facts::WorkloadFacts,
@@ -41,7 +43,8 @@ pub struct NotifiedTarget<'a> {
     pub status: Option<&'a TargetStatus>,
     pub releases: &'a [&'a Release],
     pub rollbacks: &'a [&'a Rollback],
-    pub prefix: &'a AnnotationPrefix,
+    pub group: &'a Group,
+    pub settings: &'a Settings,
     pub github: &'a GithubSite,
     pub now: Timestamp,
 }
@@ -62,13 +65,14 @@ impl NotifiedTarget<'_> {
             target: self.target.to_owned(),
             from: from.map(|version| limits::clip(version, limits::TAG)),
             to: to.map(|version| limits::clip(version, limits::TAG)),
-            from_label: from.and_then(|version| self.label_of(version)),
-            to_label: to.and_then(|version| self.label_of(version)),
+            from_label: self.release_of(from).and_then(label),
+            to_label: self.release_of(to).and_then(label),
             reason: condition.reason.clone(),
             cause: if kind.is_good_news() { None } else { clip_cause(&condition.message) },
             advice: None,
             next: self.command_for_details(kind),
             release_notes: None,
+            situation: self.situation(kind, from, to),
         }
     }
 
@@ -88,10 +92,8 @@ impl NotifiedTarget<'_> {
         Event { release_notes: self.release_notes(release), ..event }
     }
 
-    /// The image labels that help people tell digests apart, such as `1.4.2, 0b3e8d1`.
-    fn label_of(&self, version: &str) -> Option<String> {
-        let release = self.releases.iter().find(|release| tag(release) == version)?;
-        label(release)
+    fn release_of(&self, version: Option<&str>) -> Option<&Release> {
+        self.releases.iter().copied().find(|release| Some(tag(release)) == version)
     }
 
     fn release_notes(&self, release: &Release) -> Option<String> {
@@ -109,7 +111,7 @@ impl NotifiedTarget<'_> {
     }
 
     fn setting(&self, key: AnnotationKey) -> Option<&str> {
-        self.workload?.annotation(self.prefix, key)
+        self.workload?.annotation(&self.settings.prefix, key)
     }
 
     fn active_version(&self) -> Option<&str> {
@@ -137,7 +139,9 @@ impl NotifiedTarget<'_> {
     fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
         let rank = |version| Rank::from_undated_tag(version, &TagPattern::default());
         // A version above the abandoned one is not older than the schema, so it needs no warning.
-        if !has_succeeded(abandoned, self.prefix) || rank(running).is_above(&rank(tag(abandoned))) {
+        if !has_succeeded(abandoned, &self.settings.prefix)
+            || rank(running).is_above(&rank(tag(abandoned)))
+        {
             return String::new();
         }
         format!("; {}", newer_schema_warning(running, tag(abandoned)))
@@ -146,7 +150,7 @@ impl NotifiedTarget<'_> {
     /// Whether the object has a backup of its status. Its first status is then a restored one,
     /// whose events were announced long ago.
     fn has_backup(&self, metadata: &ObjectMeta) -> bool {
-        annotation(metadata, self.prefix, AnnotationKey::SavedStatus).is_some()
+        annotation(metadata, &self.settings.prefix, AnnotationKey::SavedStatus).is_some()
     }
 }
 

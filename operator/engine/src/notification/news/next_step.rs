@@ -6,24 +6,26 @@
 //! migrates the database. Where the right step depends on such a fact, the notification names
 //! `kubectl release why`.
 
-use belay_api::{Release, annotations::AnnotationKey, shell::quote, target::TargetStatus};
+use belay_api::{NextStep, Release, annotations::AnnotationKey, target::TargetStatus};
 
 use super::NotifiedTarget;
 use crate::{
-    advice::{Adviser, Holder, Placeholders, WHY, is_command},
-    history::tag,
+    advice::{Adviser, Holder, Placeholders, Suggestion},
+    annotations::ParsedAnnotations,
+    breaker,
+    history::{History, tag},
     notification::{Event, EventKind},
 };
 
 impl<'a> NotifiedTarget<'a> {
     /// The command that shows more about an event. It changes nothing.
     pub(super) fn command_for_details(&self, kind: EventKind) -> String {
-        let verb = match kind {
+        let step = match kind {
             EventKind::Succeeded
             | EventKind::RolledBack
             | EventKind::Blocked
-            | EventKind::Restored => "history",
-            EventKind::Stalled | EventKind::Offered => "why",
+            | EventKind::Restored => NextStep::History,
+            EventKind::Stalled | EventKind::Offered => NextStep::Why,
             EventKind::Failed
             | EventKind::Crashing
             | EventKind::Withdrawn
@@ -32,13 +34,13 @@ impl<'a> NotifiedTarget<'a> {
             | EventKind::Held
             | EventKind::Unheld
             | EventKind::Resumed
-            | EventKind::Available => "status",
+            | EventKind::Available => NextStep::Status,
         };
-        self.command(verb)
+        self.command(step)
     }
 
-    pub(super) fn command(&self, verb: &str) -> String {
-        format!("kubectl release {verb} {} -n {}", quote(self.target), quote(self.namespace))
+    fn command(&self, step: NextStep) -> String {
+        self.placeholders().show(&step.into()).unwrap_or_default()
     }
 
     pub(super) fn placeholders(&self) -> Placeholders<'a> {
@@ -47,7 +49,7 @@ impl<'a> NotifiedTarget<'a> {
             namespace: Some(self.namespace),
             // The operator cannot check whether a rollback is possible or whose hold must end, so
             // `why` takes the place of those steps.
-            instead_of_rollback: Some(WHY),
+            instead_of_rollback: Some(NextStep::Why),
             holder: Holder::Unknown,
             ..Placeholders::default()
         }
@@ -62,21 +64,46 @@ impl<'a> NotifiedTarget<'a> {
             // not do.
             serves_nothing: false,
             has_window: self.setting(AnnotationKey::Window).is_some(),
+            is_breaker_open: self.is_breaker_open(),
         }
+    }
+
+    /// The status shows an open breaker only after the Rollback that opens it has ended, which is
+    /// too late for that Rollback's notification.
+    fn is_breaker_open(&self) -> bool {
+        let parsed = self.workload.map(|workload| workload.parse_annotations(self.settings));
+        let Some(ParsedAnnotations::Followed { settings, .. }) = parsed else { return false };
+
+        let releases = self.releases.to_vec();
+        let rollbacks = self.rollbacks.to_vec();
+        let history = History::new(
+            self.namespace,
+            settings.target,
+            releases,
+            rollbacks,
+            self.settings,
+            self.now,
+        );
+        breaker::open_until(&history, settings.fail_fast).is_some()
     }
 
     /// Gives an event the first of the proposed steps that is safe. A command replaces the event's
     /// own, and a sentence becomes its advice.
-    pub(super) fn advise(&self, event: Event, status: &TargetStatus, steps: Vec<String>) -> Event {
+    pub(super) fn advise(
+        &self,
+        event: Event,
+        status: &TargetStatus,
+        steps: Vec<Suggestion>,
+    ) -> Event {
         let safe = self.adviser(status).make_safe(steps);
-        let begins_with_approval = safe.approval_position() == Some(0);
-        if begins_with_approval && self.may_skip_a_hook() {
-            return Event { next: self.command("why"), ..event };
-        }
+        let Some(first) = safe.next.into_iter().next() else { return event };
 
-        match safe.next.into_iter().next() {
-            Some(command) if is_command(&command) => Event { next: command, ..event },
-            advice => Event { advice, ..event },
+        if first.suggestion.approves() && self.may_skip_a_hook() {
+            Event { next: self.command(NextStep::Why), ..event }
+        } else if first.suggestion.is_command() {
+            Event { next: first.text, ..event }
+        } else {
+            Event { advice: Some(first.text), ..event }
         }
     }
 

@@ -94,7 +94,11 @@ impl NotifiedTarget<'_> {
     /// Whether a pipeline is still deploying the Release. The end time is read from the status. Its
     /// annotation is set before the status is written, so it would look the same before and after.
     fn is_deploying(&self, release: &Release) -> bool {
-        let start = annotation(&release.metadata, self.prefix, AnnotationKey::DeploymentStartTime);
+        let start = annotation(
+            &release.metadata,
+            &self.settings.prefix,
+            AnnotationKey::DeploymentStartTime,
+        );
         let progress = release.status.as_ref().and_then(|status| status.progress.as_ref());
         start.is_some() && progress.is_none_or(|progress| progress.succeeded_time.is_none())
     }
@@ -108,7 +112,7 @@ impl NotifiedTarget<'_> {
         !is_baseline && !self.is_rollback_destination(release) && !self.runs_again(release)
     }
 
-    fn is_rollback_destination(&self, release: &Release) -> bool {
+    pub(super) fn is_rollback_destination(&self, release: &Release) -> bool {
         let initiator = last_activation(release).and_then(|run| run.initiator.as_ref());
         self.rollbacks.iter().any(|rollback| {
             // A destination that recovers late is judged after its Rollback has ended.
@@ -187,7 +191,8 @@ impl NotifiedTarget<'_> {
         let request = condition(after, APPROVAL_REQUESTED)?;
         // An approval covers only the images that were shown, so other images need a new request.
         let was_requested = condition(before, APPROVAL_REQUESTED).is_some()
-            && pinned_images(before, self.prefix) == pinned_images(after, self.prefix);
+            && pinned_images(before, &self.settings.prefix)
+                == pinned_images(after, &self.settings.prefix);
         if was_requested {
             return None;
         }
@@ -198,7 +203,7 @@ impl NotifiedTarget<'_> {
             ..self.event(EventKind::Offered, self.active_version(), Some(tag(after)), request)
         };
         let placeholders = Placeholders { candidate: Some(tag(after)), ..self.placeholders() };
-        let steps = Explanation::from_reason(Gate::Approval).commands_for(&placeholders);
+        let steps = Explanation::from_reason(Gate::Approval).suggestions(&placeholders);
         // These steps neither lift a block nor ask for a new release, so they need no status.
         Some(self.advise(event, &TargetStatus::default(), steps))
     }
@@ -248,7 +253,7 @@ fn new_block<'r>(before: &Release, after: &'r Release) -> Option<&'r Condition> 
     let has_failed_again = last_activation(after).is_none()
         && !block.message.is_empty()
         && block.message != old.message;
-    let has_become_temporary = has_reason(block, BlockedReason::BlockedTemporarily)
-        && !has_reason(old, BlockedReason::BlockedTemporarily);
-    if has_failed_again || has_become_temporary { Some(block) } else { None }
+    let has_other_length = has_reason(block, BlockedReason::BlockedTemporarily)
+        != has_reason(old, BlockedReason::BlockedTemporarily);
+    if has_failed_again || has_other_length { Some(block) } else { None }
 }

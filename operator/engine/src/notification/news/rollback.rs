@@ -5,7 +5,10 @@ use belay_api::{Release, Rollback, conditions::find, reasons::SucceededReason, r
 use super::{NotifiedTarget, clip_cause};
 use crate::{
     advice::failure_sentence,
-    history::{from_release_name, has_ended, is_system, name, tag, to_release_name},
+    history::{
+        excuse, from_release_name, has_ended, is_group_rollback, is_system, name, tag,
+        to_release_name,
+    },
     notification::{Event, EventKind},
 };
 
@@ -22,7 +25,7 @@ impl NotifiedTarget<'_> {
         let kind = kind_of_end(after, result.reason.parse().ok()?)?;
         let from = from_release_name(after).map(|name| self.version_or_name(name));
         let to = to_release_name(after).map(|name| self.version_or_name(name));
-        let event = self.event(kind, from, to, result);
+        let mut event = self.event(kind, from, to, result);
         if kind == EventKind::RollbackFailed {
             return Some(event);
         }
@@ -36,6 +39,13 @@ impl NotifiedTarget<'_> {
         // added after the reason is cut, so that a long error cannot push it out.
         let warning = self.schema_warning(abandoned, to.unwrap_or_default());
         let cause = clip_cause(&why_abandoned(abandoned, after)).map(|reason| reason + &warning);
+        let excuse = excuse(abandoned).map(|excuse| excuse.message.as_str()).unwrap_or_default();
+        event.situation.remark = clip_cause(format!("{excuse}{warning}").trim_start_matches("; "));
+
+        // Only the member that has failed knows what helps.
+        if is_group_rollback(after) && event.situation.outlook.is_none() {
+            return Some(Event { cause, ..event });
+        }
         Some(self.advise_after_leaving(Event { cause, ..event }, abandoned))
     }
 

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, clip_cause, has_reason};
 use crate::{
-    advice::explain,
+    advice::{Suggestion, explain},
     history::open_activation,
     notification::{Event, EventKind},
     plan::StatusMessages,
@@ -53,7 +53,7 @@ impl NotifiedTarget<'_> {
 
         let explanation = explain::<RollbackBlockedReason>(&blocked.reason)
             .or_else(|| explain::<PolicyProblem>(&blocked.reason));
-        let steps = explanation.map(|explanation| explanation.commands_for(&self.placeholders()));
+        let steps = explanation.map(|explanation| explanation.suggestions(&self.placeholders()));
         Some(self.advise(event, &TargetStatus::default(), steps.unwrap_or_default()))
     }
 
@@ -70,14 +70,14 @@ impl NotifiedTarget<'_> {
             return Some(event);
         }
 
-        // The condition's message may end with a command that is not the next step.
+        // The condition's message may end with advice that is not the next step.
         if let Some(message) = &messages.stall {
             event.cause = clip_cause(&message.cause);
         }
 
-        let mut steps = Vec::from_iter(self.adviser(after).planned_command());
+        let mut steps = Vec::from_iter(self.adviser(after).planned_step());
         if let Some(explanation) = explain::<StalledReason>(&stalled.reason) {
-            steps.extend(explanation.commands_for(&self.placeholders()));
+            steps.extend(explanation.suggestions(&self.placeholders()));
         }
         Some(self.advise(event, after, steps))
     }
@@ -96,7 +96,13 @@ impl NotifiedTarget<'_> {
 
         let Some(message) = &messages.withdrawn else { return Some(event) };
         let event = Event { cause: clip_cause(&message.cause), ..event };
-        Some(self.advise(event, after, Vec::from_iter(message.command.clone())))
+        // If the target has stalled over it, the stall has the same command.
+        let step = if messages.stall.as_ref() == Some(message) {
+            self.adviser(after).planned_step()
+        } else {
+            message.command.clone().map(Suggestion::Kubectl)
+        };
+        Some(self.advise(event, after, Vec::from_iter(step)))
     }
 
     /// Announces a crash loop during a rollout, whose verdict may be a whole deadline away.

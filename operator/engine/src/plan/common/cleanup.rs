@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use belay_api::{Release, Rollback};
 
-use super::rollback_status::counts_towards_breaker_until;
 use crate::{
+    breaker::counts_towards_breaker_until,
     history::{History, from_release_name, has_ended, name, rollback_name, to_release_name},
     observed::ReleaseLimit,
     plan::{Precondition, Step},

@@ -20,7 +20,7 @@ const MUTATION_LISTS: [&str; 4] = ["annotations", "labels", "podFields", "contai
 /// `instance` is the operator's Lease, as `NAMESPACE/NAME`. The chart names its policies after it.
 pub(crate) fn describe(refusal: &str, instance: &str) -> Message {
     match Allowance::parse(refusal, instance) {
-        Some(allowance) => Message::with_command(allowance.cause, PURPOSE, allowance.command()),
+        Some(allowance) => Message::with_command(allowance.cause, allowance.command()),
         None => format!("the API server refuses the update: {refusal}").into(),
     }
 }

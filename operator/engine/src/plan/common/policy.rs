@@ -171,12 +171,7 @@ impl<'a> History<'a> {
 
     /// The condition `RollbackBlocked` of a policy that would fire, but cannot leave `active`.
     fn no_destination_condition(&self, active: &Release, why: &str) -> Condition {
-        let message = format!(
-            "{} meets the trigger, but {why}; kubectl release history {} -n {}",
-            tag(active),
-            self.target,
-            self.namespace
-        );
+        let message = format!("{} meets the trigger, but {why}", tag(active));
         self.policy_condition(RollbackBlockedReason::NoReleaseToGoTo, True, &message)
     }
 

@@ -14,12 +14,12 @@ use belay_api::{
     },
     target::EventReason,
 };
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::objects::put_condition;
 use crate::{
-    history::{History, is_group_rollback, is_system, rollback_name, tag},
+    history::{History, is_system, rollback_name, tag},
     plan::{PlannedEvent, Precondition, Step, findings::Findings},
     time,
 };
@@ -28,9 +28,6 @@ use crate::{
 pub(crate) const MAX_ATTEMPTS: i32 = 3;
 const MAX_BACKOFF_SECONDS: u64 = 120;
 const MAX_JITTER_PERCENT: u64 = 25;
-/// How long an automatic Rollback counts towards the breaker. The breaker stops the updates of a
-/// target that has had too many automatic Rollbacks in this time.
-const BREAKER_WINDOW: SignedDuration = SignedDuration::from_hours(24);
 
 /// How a Rollback ended.
 pub(crate) struct RollbackEnd {
@@ -129,26 +126,6 @@ impl RollbackEnd {
 
 pub(crate) fn status_of(rollback: &Rollback) -> RollbackStatus {
     rollback.status.clone().unwrap_or_default()
-}
-
-/// Until when an attempted automatic Rollback counts towards the breaker; `None` once it does not.
-pub(crate) fn counts_towards_breaker_until(
-    rollback: &Rollback,
-    now: Timestamp,
-) -> Option<Timestamp> {
-    // A Rollback that only follows another member's shows no failure of this target.
-    if !is_system(rollback) || is_group_rollback(rollback) {
-        return None;
-    }
-    let status = rollback.status.as_ref()?;
-    // A Rollback that ended before its first attempt has changed nothing.
-    let was_attempted = status.attempt_count.is_some();
-    if !was_attempted {
-        return None;
-    }
-
-    let until = time::after_signed(status.start_time.as_ref()?.0, BREAKER_WINDOW);
-    (now < until).then_some(until)
 }
 
 pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Step {

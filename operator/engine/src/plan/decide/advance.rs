@@ -11,8 +11,9 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{breaker, denied, failure::failed_rollback, foreign_rollout, select};
+use super::{denied, failure::failed_rollback, foreign_rollout, select};
 use crate::{
+    breaker,
     image::ImageRef,
     judge::RolloutState,
     message::Message,
@@ -70,6 +71,12 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
     report_obstacle(target, &selection, findings);
 
     let own_rollout = why_in_flight(target, rollout);
+    // People must know this before they publish a fix, so it is shown without a candidate too.
+    if own_rollout.is_none()
+        && let Some(until) = breaker::open_until(&target.history, target.settings.fail_fast)
+    {
+        findings.wait_until(WaitReason::BreakerOpen, until);
+    }
     let waiting =
         if own_rollout.is_none() { selection.approvable().cloned().collect() } else { Vec::new() };
 
@@ -217,8 +224,15 @@ pub(super) fn check_gates(
     }
 
     let is_allowed = is_allowed(target, candidate);
+    // One command must be enough for a whole group.
+    let mut peers = target.peers.iter().filter_map(|peer| peer.settings);
+    let is_allowed_by_peer = peers.any(|peer| peer.allow.as_deref() == Some(&candidate.tag));
+
     // Like a circuit breaker, this stops all updates after repeated automatic Rollbacks.
-    if !is_allowed && let Some(until) = breaker::open_until(target) {
+    if !is_allowed
+        && !is_allowed_by_peer
+        && let Some(until) = breaker::open_until(&target.history, target.settings.fail_fast)
+    {
         return Some(ClosedGate::new(
             Gate::Blocked,
             report_open_breaker(target, candidate, until, findings),
@@ -252,16 +266,13 @@ fn report_open_breaker(
     until: Timestamp,
     findings: &mut Findings,
 ) -> String {
-    let cause = "two updates were rolled back within 24 hours";
     let tag = &candidate.tag;
-    let resume = target.plugin_command("resume");
-    let key = target.operator.prefix.key(AnnotationKey::Allow);
-    let advice =
-        format!("to try {tag} anyway: {resume} --allow {} (it writes {key}: {tag})", quote(tag));
+    let cause = format!("two updates were rolled back within 24 hours, so {tag} needs a person");
+    let command = format!("{} --allow {}", target.plugin_command("resume"), quote(tag));
 
     findings.wait_until(WaitReason::BreakerOpen, until);
-    findings.stall(Stall::BreakerOpen, Message::with_advice(cause, advice));
-    cause.to_owned()
+    findings.stall(Stall::BreakerOpen, Message::with_command(&cause, command));
+    cause
 }
 
 /// The gate that limits concurrent rollouts. It is closed while their number is unknown.
@@ -282,21 +293,19 @@ pub(crate) fn check_concurrency(
 /// Tells the user what to do when a candidate cannot be compared with the running image.
 fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> Message {
     let live = target.live_image();
-    let workload = target.kubectl_args();
     let cause = format!("{} cannot be compared with {live}", candidate.tag);
 
     // A range is suggested only for a plain version number, and not for one such as `cli-v3.0.0`.
     let version = candidate.rank.version.as_ref().filter(|version| version.product().is_empty());
     let advice = if let Some(version) = version {
         let key = target.operator.prefix.key(AnnotationKey::Range);
-        format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.to_semver())
+        format!("to follow versions, set {key} to '>={}'", version.to_semver())
     } else if let Some(container) = target.settings.containers.first()
         && let Ok(image) = live.parse::<ImageRef>()
         && !candidate.image_tag.is_empty()
     {
         let image = image.repository().with_tag(&candidate.image_tag);
-        let assignment = format!("{}={image}", container.name);
-        format!("to start from it: kubectl set image {workload} {}", quote(&assignment))
+        format!("to start from it, give the container {} the image {image}", container.name)
     } else {
         return format!("{cause}; set the image of a release yourself once").into();
     };

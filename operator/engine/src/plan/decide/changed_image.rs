@@ -114,9 +114,9 @@ fn repair<'a>(
     if is_certain {
         let image = target.live_image();
         let message = format!(
-            "{manager} put {image} back, so Belay returns to {}. If you meant to go back, run `{}`",
+            "{manager} put {image} back, so Belay returns to {}. If you meant to go back, use \
+             Belay's rollback",
             tag(release),
-            target.plugin_command("rollback"),
         );
         findings.add_event(EventReason::ImageReverted, &message);
         findings.show_progress(Progress::ImageReverted, message);
@@ -255,8 +255,7 @@ fn accept<'a>(
         None => target.live_image(),
     };
     let advice = format!(
-        "to follow again: {} (it writes {}: {manager}={image})",
-        target.plugin_command("resume"),
+        "to follow again, resume the target, which writes {}: {manager}={image}",
         target.operator.prefix.key(AnnotationKey::Adopt),
     );
     let cause = format!("{manager} changed the image to {image}");

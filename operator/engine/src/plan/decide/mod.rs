@@ -7,7 +7,6 @@
 mod advance;
 mod bare_tag;
 mod baseline;
-mod breaker;
 mod changed_image;
 mod crashing;
 mod denied;

@@ -121,7 +121,6 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     let context = SelectionContext {
         releases: &sightings.with_waiting_tags(target, versions),
         prefix: &target.operator.prefix,
-        namespace: Some(&target.observed.namespace),
         running,
         blocks: &blocks,
         allowed: target.unused_allow(),

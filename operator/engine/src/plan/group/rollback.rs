@@ -14,7 +14,6 @@ use crate::{
         Evidence, created, from_release_name, images, is_first_pin, is_group_rollback, is_proven,
         is_same, is_system, last_activation, name, open_activation, tag, version,
     },
-    message::Message,
     plan::{
         Step,
         findings::{Findings, Stall},
@@ -167,10 +166,7 @@ fn copy_or_stall(
         }
     }
 
-    let message = Message::with_advice(
-        format!("{reason}, but this member has no usable Release of {}", followed.to),
-        format!("see {}", target.plugin_command("history")),
-    );
+    let message = format!("{reason}, but this member has no usable Release of {}", followed.to);
     findings.stall(Stall::RollbackFailed, message);
     None
 }

@@ -9,7 +9,6 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{
     Release, limits,
-    shell::quote,
     target::{EventReason, Gate},
 };
 
@@ -229,10 +228,7 @@ pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
             && let Some(record) = target.migration_record(release)
             && let MigrationOutcome::Failed(error) = record.outcome
         {
-            let resume = target.plugin_command("resume");
-            let tag = quote(&candidate.tag);
-            let message = format!("{error}; to run it again: {resume} --allow {tag}");
-            candidate.message = text::clipped(message, limits::ITEM_MESSAGE);
+            candidate.message = text::clipped(error, limits::ITEM_MESSAGE);
         }
     }
 }

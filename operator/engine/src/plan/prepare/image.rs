@@ -8,7 +8,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use belay_api::{
     annotations::{AnnotationKey, ImageCheck},
     gates::WaitReason,
-    target::Gate,
+    target::{Gate, Note},
 };
 use jiff::Timestamp;
 
@@ -135,6 +135,7 @@ fn ask_registry(
             let message = format!(
                 "{image} is denied without a pull secret; see the chart's registry.readPullSecrets"
             );
+            findings.note(Note::PullSecretMissing, "");
             (Gate::RegistryDenied, message)
         }
         Ok(ImageAnswer::NotAllowed) => {
@@ -149,7 +150,12 @@ fn ask_registry(
             findings.wait_until(WaitReason::RegistryThrottled, *until);
             (Gate::RegistryUnavailable, describe_throttling(*is_anonymous).to_owned())
         }
-        Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
+        Err(why) => {
+            if target.observed.limitations.cannot_read_pull_secrets {
+                findings.note(Note::PullSecretsForbidden, "");
+            }
+            (Gate::RegistryUnavailable, why.to_owned())
+        }
     };
     findings.stop_at_gate(&candidate.tag, ClosedGate::new(gate, message));
     Break(StageOutcome::Idle)

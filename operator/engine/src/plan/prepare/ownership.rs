@@ -11,7 +11,6 @@ use super::ImageChange;
 use crate::{
     annotations::is_gitops,
     history::name,
-    message::Message,
     observed::{RefusalCause, RefusedApply},
     plan::{
         Intent, StageOutcome,
@@ -200,12 +199,7 @@ pub(super) fn report(
         }
         ApplyObstacle::Conflict(managers) => {
             let managers = managers.join(", ");
-            let adopt = target.plugin_command("adopt");
-            let message = Message::with_advice(
-                format!("{managers} owns the image"),
-                format!("to take it over: {adopt}"),
-            );
-            findings.stall(Stall::FieldConflict, message);
+            findings.stall(Stall::FieldConflict, format!("{managers} owns the image"));
         }
         ApplyObstacle::Denied { message, retry } => {
             findings.wake(retry);

@@ -8,11 +8,15 @@ use belay_api::{
     Release,
     conditions::{ConditionStatus, ReleaseState},
     reasons::BlockedReason,
+    release::Activation,
 };
 
 use crate::{
-    block::{Block, BlockBound, MIGRATION_ORDINAL, NEEDS_PERSON},
-    history::{excuse, is_healthy, must_roll_back, open_activation, version},
+    block::{Block, BlockBound, MIGRATION_ORDINAL},
+    history::{
+        activations, excuse, is_healthy, is_same, last_activation, must_roll_back, open_activation,
+        version,
+    },
     migration::MigrationOutcome,
     plan::{
         Step,
@@ -60,18 +64,54 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
         new.last_patch = Block::find_last_patch(&to.tag, versions, &target.settings.tag_pattern);
     }
 
-    let has_recovered = is_healthy(release)
-        && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
-    // The block of a version that has become healthy ends, unless a rollback has given it a range
-    // of versions: those in between must stay blocked. Digests have no such range.
-    if has_recovered && block.is_in_effect_at(target.now) {
-        let is_from_rollback = block.to.is_some() && block.ordinal != MIGRATION_ORDINAL;
-        let has_range = is_from_rollback && !version(release).is_digest();
-        if !has_range {
+    if block.is_in_effect_at(target.now) {
+        if has_recovered(target, release, block) {
             new.until = Some(target.now);
+        } else {
+            new.except.extend(recovered_within_range(target, release, block).map(version));
         }
     }
     (new != *block).then(|| write_block(release, &new))
+}
+
+/// Whether the Release that carries a block has become healthy since, so that the block ends.
+fn has_recovered(target: &Target<'_>, release: &Release, block: &Block) -> bool {
+    if healthy_updates(target, release).any(|run| run.ordinal > block.ordinal) {
+        return true;
+    }
+
+    // The version has come back in another way. That may have been an accident, so it does not
+    // undo a rollback's decision about a whole range of versions. Digests have no such range.
+    let is_from_rollback = block.to.is_some() && block.ordinal != MIGRATION_ORDINAL;
+    let has_range = is_from_rollback && !version(release).is_digest();
+    !has_range
+        && is_healthy(release)
+        && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal)
+}
+
+/// The other Releases that a block refuses, although they were allowed and have become healthy.
+fn recovered_within_range<'t>(
+    target: &'t Target<'_>,
+    blocked: &'t Release,
+    block: &'t Block,
+) -> impl Iterator<Item = &'t Release> {
+    target.releases().filter(move |release| {
+        let is_later =
+            |run: &Activation| block.abandoned_at.is_some_and(|left| run.start_time.0 > left);
+        !is_same(release, blocked)
+            && last_activation(release).is_some_and(is_later)
+            && target.blocks_release(block, release)
+            && healthy_updates(target, release).any(is_later)
+    })
+}
+
+/// The healthy runs that began with an update or an accepted image. A blocked version gets such a
+/// run only if a person has asked for it.
+fn healthy_updates<'r>(
+    target: &'r Target<'_>,
+    release: &'r Release,
+) -> impl Iterator<Item = &'r Activation> {
+    activations(release).iter().filter(move |run| target.history.is_healthy_update(release, run))
 }
 
 /// Shows a block in its Release's condition `Blocked`. The block itself is in an annotation.
@@ -95,7 +135,7 @@ fn copy_into_condition(
         (_, Some(to)) if block.ordinal != MIGRATION_ORDINAL => {
             let mut parts = vec![format!("rolled back to {}", to.tag)];
             parts.extend(excuse(release).map(|excuse| excuse.message.clone()));
-            parts.extend(block.needs_person().then(|| NEEDS_PERSON.to_owned()));
+            parts.extend(block.why_needs_person().map(str::to_owned));
             parts.join("; ")
         }
         _ => String::new(),

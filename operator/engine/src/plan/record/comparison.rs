@@ -21,7 +21,8 @@ use jiff::Timestamp;
 use crate::{
     history::{activations, verdict},
     judge::{
-        Comparison, PodSample, RolloutFailure, RolloutLimits, RolloutState, is_environmental, pods,
+        Comparison, PodFacts, PodSample, RolloutFailure, RolloutLimits, RolloutState,
+        is_environmental, pods,
     },
     plan::{
         Step,
@@ -157,7 +158,11 @@ fn compare_pods(
     };
     let only_others_failed =
         !release.containers.is_empty() && !release.containers.iter().any(is_followed);
-    let finding = if only_others_failed {
+    // The probe of a proxy often reaches the application behind it. So a sidecar that is only
+    // unready is no excuse while the same sidecar works in the old pods. One that crashes is,
+    // because an outage can break only the sidecars that are starting.
+    let is_down = release.crashed || pods::new_pods(all_pods).any(PodFacts::has_container_down);
+    let finding = if only_others_failed && (is_down || !previous.serves()) {
         Some(AtFaultReason::OtherContainerFailed)
     } else if release.is_small_minority(target.workload.rollout.max_unavailable) {
         Some(AtFaultReason::FewPodsFailed)
@@ -169,8 +174,8 @@ fn compare_pods(
         // The old pods are gone, fail too or may have other settings, so `second_look` decides.
         None
     };
-    let ordinal = run.activation.ordinal;
-    Comparison { ordinal, release, previous, finding, ..Comparison::default() }
+    let empty = Comparison::for_run(run.release, run.activation.ordinal, &target.operator.prefix);
+    Comparison { release, previous, finding, ..empty }
 }
 
 /// Copies the finding into the condition `AtFault`, where `Evidence` and users read it. Without a

@@ -3,12 +3,20 @@
 //!
 //! If the old pods were gone or failing at the time of the failure, nothing showed whether the
 //! release was to blame. The Rollback's pods show it. If they fail too, the release is excused and
-//! gets another try. If they serve for a bake's time, it is to blame. The Rollback does not wait
+//! may get another try. If they serve for a bake's time, it is to blame. The Rollback does not wait
 //! for this, and the release stays blocked meanwhile.
 //!
-//! The comparison's *finding* says who is to blame. It is *provisional* if the previous version's
-//! pods have only failed while the release's pods were running too, because the release may then
-//! have caused their failure.
+//! A comparison goes through the [`State`]s in this way:
+//!
+//! | in the state | if the previous version's pods | it becomes |
+//! | --- | --- | --- |
+//! | `Undecided` | have served all along | `Decided`: to blame |
+//! | `Undecided` | fail while the release's pods still run | `BothFail` |
+//! | `Undecided` | are ready no sooner than the release's | `Decided`: excused |
+//! | any | keep failing without the release's pods | `Decided`: excused |
+//! | `BothFail` | still fail when the release's pods have gone | `PreviousFailsAlone` |
+//! | `BothFail` | serve for a bake's time | `Decided`: excused |
+//! | `Undecided`, `PreviousFailsAlone` | serve for a bake's time | `Decided`: to blame |
 
 use std::slice;
 
@@ -39,6 +47,43 @@ use crate::{
 /// Pods that recover together report it up to one default probe period apart.
 const PROBE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
 
+/// How far a comparison has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// Nothing has shown yet who is to blame. The release is blamed until something does.
+    Undecided,
+    /// The old pods have failed beside those of the release. That excuses the release for the
+    /// moment, although it may have caused their failure.
+    BothFail,
+    /// After that, the old pods were still failing when those of the release had gone. If they
+    /// recover soon, the release was the cause.
+    PreviousFailsAlone,
+    /// The finding will not change.
+    Decided,
+}
+
+impl State {
+    fn from_stored(stored: &Comparison) -> Self {
+        match (stored.finding, stored.provisional, stored.release_gone) {
+            (None, _, _) => Self::Undecided,
+            (Some(_), true, None) => Self::BothFail,
+            (Some(_), true, Some(_)) => Self::PreviousFailsAlone,
+            (Some(_), false, _) => Self::Decided,
+        }
+    }
+}
+
+/// Which pods of the previous version there are to look at.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PreviousPods {
+    /// The Rollback has started all of them.
+    New,
+    /// Some are from before the update, and pods of the release still run beside them.
+    OldBesideRelease,
+    /// Some are from before the update, and the pods of the release have gone.
+    OldAndAlone,
+}
+
 /// Returns the next write that completes the comparison, if an automatic Rollback has brought the
 /// active Release back.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
@@ -59,7 +104,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         // The run has no comparison, because a policy, an analysis or an earlier version of Belay
         // has caused the Rollback. The release is blamed already, so only an excuse is worth
         // storing.
-        let empty = Comparison { ordinal: run.ordinal, ..Comparison::default() };
+        let empty = Comparison::for_run(release, run.ordinal, &target.operator.prefix);
         let new = look.revise(&empty, findings).filter(|new| !new.did_worse())?;
         return Some(comparison::write(release, &new));
     };
@@ -109,7 +154,8 @@ impl SecondLook<'_> {
     /// Revises the stored comparison by the pods as they are now. Returns `None` if there is
     /// nothing new to store.
     fn revise(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
-        if stored.is_final() {
+        let state = State::from_stored(stored);
+        if state == State::Decided {
             return None;
         }
         let target = self.target;
@@ -122,9 +168,9 @@ impl SecondLook<'_> {
         if let Some(healthy) = healthy_since(self.previous)
             && findings.is_due_or_wake(time::after(healthy, target.settings.bake), target.now)
         {
-            // Old pods that recover only after the release's pods have gone count against it.
-            // `release_gone` is set only if they were still failing at that moment.
-            return Some(if stored.provisional && stored.release_gone.is_none() {
+            // In `BothFail`, the old pods have recovered beside those of the release, so the release
+            // was not the cause.
+            return Some(if state == State::BothFail {
                 conclude(stored, AtFaultReason::PreviousFailedToo, stored.previous.clone())
             } else {
                 conclude(stored, AtFaultReason::DidWorse, previous_now)
@@ -148,46 +194,67 @@ impl SecondLook<'_> {
         previous_now: PodSample,
         findings: &mut Findings,
     ) -> Option<Comparison> {
+        let state = State::from_stored(stored);
+        let previous_pods = self.previous_pods(all_pods);
+
         // If the rollback keeps pods from before the release, only the image had changed.
-        let keeps_old_pods = pods::new_pods(all_pods).any(|pod| pod.created < self.started);
-        let is_undecided = stored.finding.is_none();
-        if is_undecided && keeps_old_pods && stored.previous.serves() {
+        if state == State::Undecided
+            && previous_pods != PreviousPods::New
+            && stored.previous.serves()
+        {
             return Some(conclude(stored, AtFaultReason::DidWorse, stored.previous.clone()));
         }
 
         // The release's pods may have made the old ones fail, for example by overloading a
-        // database. So the old ones get time to recover once they are alone.
-        let are_alone = keeps_old_pods && self.pods_of_release(all_pods).next().is_none();
+        // database. So the old ones get time to recover, which counts from when they are alone.
         let unready = PodSample::from_pods(pods::new_pods(all_pods), |pod| !pod.ready);
-        if are_alone && stored.release_gone.is_none() && unready.is_as_bad_as(&stored.release) {
+        if previous_pods == PreviousPods::OldAndAlone
+            && stored.release_gone.is_none()
+            && unready.is_as_bad_as(&stored.release)
+        {
             return Some(Comparison { release_gone: Some(self.target.now), ..stored.clone() });
         }
 
-        let lasting_failures = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
+        let failing = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
             self.keeps_failing(pod, stored, findings)
         });
-        let new = if lasting_failures.is_as_bad_as(&stored.release) {
-            let provisional = keeps_old_pods && !are_alone;
-            Comparison {
-                provisional,
-                ..conclude(stored, AtFaultReason::PreviousFailedToo, lasting_failures)
-            }
-        } else if is_undecided && self.has_previous_failed(&previous_now, stored) {
-            // The previous version's failed verdict counts as well, even if its pods have not been
-            // failing for long enough to count above.
-            let provisional = keeps_old_pods;
-            Comparison {
-                provisional,
-                ..conclude(stored, AtFaultReason::PreviousFailedToo, previous_now)
-            }
-        } else if is_undecided && self.has_release_recovered(all_pods, &stored.release) {
-            conclude(stored, AtFaultReason::PodsRecovered, previous_now)
-        } else {
+        if failing.is_as_bad_as(&stored.release) {
+            return match (previous_pods, state) {
+                (PreviousPods::OldBesideRelease, State::Undecided) => {
+                    Some(both_fail(stored, failing))
+                }
+                (PreviousPods::OldBesideRelease, _) => None,
+                _ => Some(conclude(stored, AtFaultReason::PreviousFailedToo, failing)),
+            };
+        }
+        if state != State::Undecided {
             return None;
-        };
+        }
 
-        // A provisional finding is replaced only by a final one.
-        (is_undecided || new.is_final()).then_some(new)
+        // The previous version's failed verdict counts as well, even if its pods have not been
+        // failing for long enough to count above.
+        if self.has_previous_failed(&previous_now, stored) {
+            return Some(match previous_pods {
+                PreviousPods::New => {
+                    conclude(stored, AtFaultReason::PreviousFailedToo, previous_now)
+                }
+                _ => both_fail(stored, previous_now),
+            });
+        }
+        if self.has_release_recovered(all_pods, &stored.release) {
+            return Some(conclude(stored, AtFaultReason::PodsRecovered, previous_now));
+        }
+        None
+    }
+
+    fn previous_pods(&self, all_pods: &[PodFacts]) -> PreviousPods {
+        if pods::new_pods(all_pods).all(|pod| pod.created >= self.started) {
+            PreviousPods::New
+        } else if self.pods_of_release(all_pods).next().is_some() {
+            PreviousPods::OldBesideRelease
+        } else {
+            PreviousPods::OldAndAlone
+        }
     }
 
     /// The pods that the failed run created, and that still exist.
@@ -303,4 +370,9 @@ impl SecondLook<'_> {
 /// The stored comparison with its final finding.
 fn conclude(stored: &Comparison, finding: AtFaultReason, previous: PodSample) -> Comparison {
     Comparison { previous, finding: Some(finding), provisional: false, ..stored.clone() }
+}
+
+/// The stored comparison with an excuse that may still be taken back.
+fn both_fail(stored: &Comparison, previous: PodSample) -> Comparison {
+    Comparison { provisional: true, ..conclude(stored, AtFaultReason::PreviousFailedToo, previous) }
 }

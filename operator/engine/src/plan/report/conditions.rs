@@ -261,12 +261,9 @@ fn held_condition(target: &Target<'_>) -> Option<HeldCondition> {
             HeldCondition::on_hold(format!("held at {tag}"), record.as_ref())
         }
         Hold::Tag(tag) => {
-            let advice = match target.rollback_command(Some(tag)) {
-                Some(command) => format!("to go there: {command}"),
-                None => "a hold moves nothing by itself".to_owned(),
-            };
             let by = record.map(|record| format!(" ({record})")).unwrap_or_default();
-            let message = format!("held at {tag}{by}, which is not running; {advice}");
+            let message =
+                format!("held at {tag}{by}, which is not running; a hold moves nothing by itself");
             HeldCondition { reason: HeldReason::Mismatch, message }
         }
     })

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::shell::quote;
+use belay_api::annotations::AnnotationKey;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -80,11 +80,10 @@ pub(crate) fn flaw(
 
     Some(ImageFlaw::Older(format!(
         "its image was built on {}, and is far older than the running one, built on {}; to run it \
-         anyway: {} --allow {}",
+         anyway, set {} to {tag}",
         built_at.strftime("%F"),
         running_built_at.strftime("%F"),
-        target.plugin_command("resume"),
-        quote(tag)
+        target.operator.prefix.key(AnnotationKey::Allow),
     )))
 }
 

@@ -28,9 +28,26 @@ struct PollFailure {
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(PollFailure { message, stall, stalls_at }) = find_failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
+    if let Some(note) = note_about_pull_secrets(target) {
+        findings.note(note, "");
+    }
     match stall {
         Some(stall) => findings.stall(stall, message),
         None => findings.wake(stalls_at),
+    }
+}
+
+/// The note from which the plugin works out what the operator lacks to log in to the registry.
+fn note_about_pull_secrets(target: &Target<'_>) -> Option<Note> {
+    if !target.settings.repo.is_registry() {
+        return None;
+    }
+    match target.observed.source.value() {
+        Some(SourceAnswer::Denied { is_anonymous: true, .. }) => Some(Note::PullSecretMissing),
+        None if target.observed.limitations.cannot_read_pull_secrets => {
+            Some(Note::PullSecretsForbidden)
+        }
+        _ => None,
     }
 }
 

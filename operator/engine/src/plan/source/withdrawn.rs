@@ -40,13 +40,6 @@ enum Presence {
     Gone(String),
 }
 
-/// A command that a stall suggests.
-struct GateAdvice {
-    /// The words that introduce the command.
-    purpose: &'static str,
-    command: String,
-}
-
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(active) = target.active else { return };
     if open_activation(active).is_none() {
@@ -81,10 +74,8 @@ fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mu
         return;
     }
 
-    // Without a destination, the command goes back to the last healthy Release.
-    let destination = None;
-    let message = match target.rollback_command(destination) {
-        Some(command) => Message::with_command(cause, "to go back", command),
+    let message = match target.rollback_command() {
+        Some(command) => Message::with_command(cause, command),
         None => cause.into(),
     };
     findings.note(Note::Withdrawn, message);
@@ -112,8 +103,8 @@ fn report_deleted_digest(
 ) {
     // If nothing holds the next version back, it is about to replace the deleted digest.
     let Some(gate) = findings.gate_of(next) else { return };
-    let GateAdvice { purpose, command } = if let Some(advice) = how_to_open(target, gate, next) {
-        advice
+    let command = if let Some(command) = how_to_open(target, gate, next) {
+        command
     } else {
         let due = time::after_signed(moved_at, STALL_DELAY);
         // Each new push moves `due`, so the delay applies only to a target that is not stalled yet.
@@ -122,17 +113,17 @@ fn report_deleted_digest(
         {
             return;
         }
-        GateAdvice { purpose: "to see why it waits", command: target.plugin_command("why") }
+        target.plugin_command("why")
     };
 
     let cause = format!("{deletion}, so no new pod can start, and {next} waits at {gate}");
-    let message = Message::with_command(cause, purpose, command);
+    let message = Message::with_command(cause, command);
     findings.note(Note::Withdrawn, message.clone());
     findings.stall(Stall::Withdrawn, message);
 }
 
 /// The command that opens a gate for the version `next`. `None` if a person cannot open that gate.
-fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice> {
+fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<String> {
     let version = quote(next);
     let resume = target.plugin_command("resume");
     let namespace = &target.observed.namespace;
@@ -152,15 +143,11 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<GateAdvice
             format!("kubectl release resume {} -n {namespace}", held.target)
         }
         Gate::Age if target.settings.min_age.as_secs() > 0 => command_to_remove_min_age(target),
-        // Without `min-age`, this is the wait of a digest that has run before.
-        Gate::Age => format!("{resume} --allow {version}"),
-        Gate::Blocked | Gate::FailedElsewhere => {
-            let purpose = "push a corrected image, or try it anyway";
-            return Some(GateAdvice { purpose, command: format!("{resume} --allow {version}") });
-        }
+        // Without `min-age`, `Age` is the wait of a digest that has run before.
+        Gate::Age | Gate::Blocked | Gate::FailedElsewhere => format!("{resume} --allow {version}"),
         _ => return None,
     };
-    Some(GateAdvice { purpose: "to go on", command })
+    Some(command)
 }
 
 /// The command that removes `min-age`. The members of a group must agree on it, so the command

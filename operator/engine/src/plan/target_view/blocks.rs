@@ -14,6 +14,7 @@ use crate::{
         Evidence, activations, created, excuse, has_failed, is_same, is_unavailable,
         last_activation, tag,
     },
+    judge::Comparison,
     migration::MigrationRecord,
     plan::{Step, common::objects::write_block},
     time,
@@ -153,9 +154,15 @@ impl<'a> Target<'a> {
 
     /// When a release that is not to blame gets another try, after this number of `failures`.
     ///
-    /// Returns `None` if a person must decide, because each try takes the workload down. Even then,
-    /// a release that the cluster kept from starting gets a second try.
+    /// Returns `None` if a person must decide. That is so once its containers have run and failed in
+    /// two tries, because a bad release can find the same excuse every time. It is also so if each
+    /// try takes the workload down, although a release that the cluster kept from starting gets a
+    /// second try even then.
     pub(crate) fn next_try(&self, release: &Release, failures: i32) -> Option<Timestamp> {
+        if Comparison::has_failed_twice(release, &self.operator.prefix) {
+            return None;
+        }
+
         // An `excuse` is the finding, from a comparison of both versions' pods, that something else
         // caused the failure. A release that was kept from starting has none, because its pods were
         // not compared.
@@ -247,6 +254,7 @@ impl<'a> Target<'a> {
             // This field is not stored. It is derived when the block is read.
             abandoned_at: None,
             last_patch: None,
+            except: Vec::new(),
         };
 
         let is_done = self
@@ -307,6 +315,7 @@ impl<'a> Target<'a> {
             // This field is not stored. It is derived when the block is read.
             abandoned_at: None,
             last_patch,
+            except: Vec::new(),
         };
         write_block(from, &block)
     }

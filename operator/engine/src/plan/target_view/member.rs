@@ -3,7 +3,6 @@
 use belay_api::{
     Release,
     gates::WaitReason,
-    reasons::ReleaseReadyReason,
     target::{CandidateStatus, Gate, StalledReason, Wanted},
 };
 
@@ -12,8 +11,8 @@ use crate::{
     block::{Block, MIGRATION_ORDINAL},
     group::{MemberSummary, Peer},
     history::{
-        has_ended, is_healthy, is_same, last_activation, name, open_activation, previous_release,
-        reason, tag,
+        has_ended, has_finished_rollout, is_same, last_activation, name, open_activation,
+        previous_release, tag,
     },
     migration::MigrationRecord,
     observed::DryRun,
@@ -176,9 +175,7 @@ impl<'a> Member<'a> {
         let Some(active) = self.active else {
             return !self.is_behind(tag) && self.observed.workload.rollout.is_settled();
         };
-        self.runs(tag)
-            && (is_healthy(active)
-                || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero))
+        self.runs(tag) && has_finished_rollout(active)
     }
 
     /// The member's Releases for which [`Peer::is_release_needed`] holds, and the one that its

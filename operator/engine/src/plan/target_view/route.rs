@@ -5,12 +5,11 @@
 //! a rollback has undone. A user may name another Release, and `force` waives some of the checks on
 //! it.
 
-use belay_api::{Release, reasons::Rejection, shell::quote};
+use belay_api::{Release, reasons::Rejection};
 
 use super::Target;
 use crate::{
-    history::{first_image, images, is_proven, is_same, name, tag, version},
-    image::ImageRef,
+    history::{images, is_proven, is_same, name, tag, version},
     observed::Registries,
 };
 
@@ -41,29 +40,10 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// The command that rolls back to this tag, or to the last healthy Release. `None` if it would
-    /// be refused.
-    pub(crate) fn rollback_command(&self, to: Option<&str>) -> Option<String> {
-        if self.gitops_owner().is_some() {
-            return None;
-        }
-
-        let from = self.active_or_last()?;
-        let command = self.plugin_command("rollback");
-        let Some(to) = to else {
-            let has_destination = self.first_destination(from).is_some();
-            return has_destination.then_some(command);
-        };
-
-        let destination = self.releases().find(|release| {
-            let image = first_image(release).and_then(|image| image.parse::<ImageRef>().ok());
-            tag(release) == to || image.is_some_and(|image| image.tag() == Some(to))
-        })?;
-
-        // The suggested command has no `--force`, so it must be accepted without it.
-        let force = false;
-        let is_accepted = self.resolve_destination(from, Some(name(destination)), force).is_ok();
-        is_accepted.then(|| format!("{command} --to {}", quote(to)))
+    /// The command that rolls back to the last healthy Release. `None` if it would be refused.
+    pub(crate) fn rollback_command(&self) -> Option<String> {
+        let has_destination = self.first_destination(self.active_or_last()?).is_some();
+        (has_destination && self.gitops_owner().is_none()).then(|| self.plugin_command("rollback"))
     }
 
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.

@@ -295,7 +295,7 @@ fn an_image_that_is_far_older_than_the_running_one_is_passed_over(
     if !is_taken {
         assert_eq!(case.live(), image("1.2.3"));
         let note = case.message("NextReleaseUnclear");
-        assert!(note.ends_with("kubectl release resume web -n shop --allow 1.8.1259"), "{note}");
+        assert!(note.ends_with("set belay.dev/allow to 1.8.1259"), "{note}");
         let asked = case.observed.images.clone();
         assert_eq!((case.work(30 * DAY), &case.observed.images), (Vec::new(), &asked));
         case.annotate(AnnotationKey::Allow, "1.8.1259");

@@ -12,9 +12,12 @@ use self::{
 };
 use super::UpdateStep::{self, Image, Policy, Release};
 use crate::{
-    commands::{
-        ALLOW, APPROVE, APPROVE_NOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, NEWER_OR_ALLOW, REJECT,
-        RESUME, STATUS, WATCH,
+    next_step::{
+        NEWER_OR_ALLOW,
+        NextStep::{
+            Advice, Allow, Approve, ApproveNow, DescribeJob, History, JobLogs, Reject, Resume,
+            Status, Watch,
+        },
     },
     values::table,
 };
@@ -50,66 +53,68 @@ table! {
     /// eligible. A candidate meets the gates in this order.
     pub enum Gate: (Option<UpdateStep>, Attention, RestOfGroup) {
         /// The release is a draft.
-        Draft = "Draft", (Some(Policy), Ignored, Waits) => ["publish the release on GitHub"],
+        Draft = "Draft", (Some(Policy), Ignored, Waits)
+            => [Advice("publish the release on GitHub")],
         /// The tag does not match `tag-pattern`, or it differs from the running tag in its product,
         /// variant or numbering scheme. Belay also skips a tag that is not an image, or whose image
         /// is far older than the running one.
         Pattern = "Pattern", (Some(Policy), Ignored, Waits)
-            => ["correct the `tag-pattern` annotation if it should count"],
+            => [Advice("correct the `tag-pattern` annotation if it should count")],
         /// The release is a prerelease.
         Prerelease = "Prerelease", (Some(Policy), Ignored, Waits)
-            => ["set `prereleases: \"true\"` with `range` to follow those too"],
+            => [Advice("set `prereleases: \"true\"` with `range` to follow those too")],
         /// The version is outside `range`, or the tag contains no version.
         Range = "Range", (Some(Policy), Ignored, Waits)
-            => ["widen the `range` annotation if it should count"],
+            => [Advice("widen the `range` annotation if it should count")],
         /// The version is not higher than the running one.
-        Lower = "Lower", (None, Quiet, Waits) => [HISTORY],
+        Lower = "Lower", (None, Quiet, Waits) => [History],
         /// Belay cannot work out the release's image tag, because `tag-template` is missing or
         /// gives an invalid tag.
         InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits)
-            => ["correct the `tag-template` annotation"],
+            => [Advice("correct the `tag-template` annotation")],
         /// The release is blocked, because a person rejected it, or because it or a higher version
         /// failed or was rolled back.
-        Blocked = "Blocked", (Some(Release), Needed, Waits) => [NEWER_OR_ALLOW, ALLOW],
+        Blocked = "Blocked", (Some(Release), Needed, Waits) => [NEWER_OR_ALLOW, Allow],
         /// The release is younger than `min-age`, or a fixed tag has only just gone back to a
         /// digest that ran before.
         Age = "Age", (Some(Release), Mentioned, Waits),
         /// The target is on hold.
-        Hold = "Hold", (Some(Release), Shown, Waits) => [RESUME],
+        Hold = "Hold", (Some(Release), Shown, Waits) => [Resume],
         /// The update waits until a person approves it.
-        Approval = "Approval", (Some(Release), Requested, Waits) => [APPROVE, REJECT],
+        Approval = "Approval", (Some(Release), Requested, Waits) => [Approve, Reject],
         /// The update waits for the next `window`.
-        Window = "Window", (Some(Release), Shown, Waits) => [APPROVE_NOW],
+        Window = "Window", (Some(Release), Shown, Waits) => [ApproveNow],
         /// Another version comes first, because it passes every check or is higher and waits too.
         Outranked = "Outranked", (None, Quiet, Waits),
         /// A rollout, a Rollback or a restore from backup must finish first, or the workload is
         /// paused.
-        InFlight = "InFlight", (Some(Release), Shown, Waits) => [WATCH],
+        InFlight = "InFlight", (Some(Release), Shown, Waits) => [Watch],
         /// The release failed on another target of the namespace.
         FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits)
-            => [NEWER_OR_ALLOW, ALLOW],
+            => [NEWER_OR_ALLOW, Allow],
         /// The registry does not have the image yet.
         WaitingForImage = "WaitingForImage", (Some(Image), Needed, Waits)
-            => ["check that the build pushed the image"],
+            => [Advice("check that the build pushed the image")],
         /// The registry denies access.
-        RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits)
-            => ["check the pull secret, the chart's `registry.readPullSecrets`, and the \
-                 namespace's RoleBinding for it"],
+        RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits) => [
+            Advice("check the pull secret, the chart's `registry.readPullSecrets`, and the \
+                    namespace's RoleBinding for it")
+        ],
         /// The registry is unreachable, failing or rate-limiting requests.
         RegistryUnavailable = "RegistryUnavailable", (Some(Image), Needed, Waits),
         /// The image lacks the platform of a node that the pods can run on.
         PlatformMissing = "PlatformMissing", (Some(Image), Needed, Waits)
-            => ["push the image for that platform too"],
+            => [Advice("push the image for that platform too")],
         /// A Release of this tag exists, and the tag names another image now.
         TagMoved = "TagMoved", (Some(Image), Needed, Waits)
-            => ["publish a new release instead of moving a tag"],
+            => [Advice("publish a new release instead of moving a tag")],
         /// This target is ready for the release, but another member of its group is not.
-        WaitingForGroup = "WaitingForGroup", (Some(Release), Shown, GoesOn) => [STATUS],
+        WaitingForGroup = "WaitingForGroup", (Some(Release), Shown, GoesOn) => [Status],
         /// The operator has reached `maxConcurrentRollouts`.
         ConcurrencyLimit = "ConcurrencyLimit", (Some(Release), Shown, GoesOn),
         /// The migration that `before` names has not succeeded for this release yet.
         WaitingForMigration = "WaitingForMigration", (Some(Release), Shown, GoesOn)
-            => [DESCRIBE_JOB, JOB_LOGS],
+            => [DescribeJob, JobLogs],
     }
 }
 

@@ -1,17 +1,21 @@
 //! The reasons of a ReleaseTarget's `Progressing` and `Stalled`, and its notes.
 //!
 //! After its spelling, each reason has the [`UpdateStep`] under which `kubectl release why` shows
-//! it. The list after `=>` holds the next steps that Belay suggests, in which `{t}` stands for the
-//! target. A doc comment is the description that users read, and a leading `True` or `False` is the
-//! status that the condition has with this reason.
+//! it. The list after `=>` holds the next steps that Belay suggests. A doc comment is the
+//! description that users read, and a leading `True` or `False` is the status that
+//! the condition has with this reason.
 
 use self::UpdateStep::{Apply, Health, Image, Policy, Release, Rollout};
 use crate::{
-    commands::{
-        ALLOW, DESCRIBE_JOB, HISTORY, JOB_LOGS, OTHER_RELEASE, OWNERS, RESUME, ROLLBACK, STATUS,
-        WATCH, WHY,
-    },
     conditions::{State, TargetCondition, note_state, states},
+    next_step::{
+        ADD_CAPACITY,
+        NextStep::{
+            Adopt, Advice, Allow, DescribeJob, Doctor, History, JobLogs, Leave, Owners, PodLogs,
+            Publish, Resume, ResumeRollout, RollBack, Status, Watch, Why,
+        },
+        OTHER_RELEASE,
+    },
     reasons::{HeldReason, TargetReadyReason},
     values::{NamedValue, UnknownValue, named_values, parse, table},
 };
@@ -42,40 +46,40 @@ table! {
         /// False: there is nothing to do.
         Idle = "Idle", None,
         /// True: the workload is new to Belay, which waits for its current rollout to finish.
-        FirstSight = "FirstSight", Some(Policy) => [WATCH],
+        FirstSight = "FirstSight", Some(Policy) => [Watch],
         /// True: the ScaledObject is being paused before the rollout.
-        Pausing = "Pausing", Some(Apply) => [WATCH],
+        Pausing = "Pausing", Some(Apply) => [Watch],
         /// True: the ScaledObject must be paused first, but the pause has not taken effect, so the
         /// rollout waits.
-        CouldNotFreeze = "CouldNotFreeze", Some(Apply) => ["check KEDA and the ScaledObject", WHY],
+        CouldNotFreeze = "CouldNotFreeze", Some(Apply)
+            => [Advice("check KEDA and the ScaledObject"), Why],
         /// True: pods with the new image are starting.
-        Rolling = "Rolling", Some(Rollout) => [WATCH],
+        Rolling = "Rolling", Some(Rollout) => [Watch],
         /// True: the Deployment has spec.paused set, which also suspends the deadline.
-        TargetPaused = "TargetPaused", Some(Rollout)
-            => ["kubectl rollout resume deployment WORKLOAD"],
+        TargetPaused = "TargetPaused", Some(Rollout) => [ResumeRollout],
         /// True: an image cannot be pulled; the error may be temporary.
-        ImagePullFailed = "ImagePullFailed", Some(Rollout) => [WATCH, ROLLBACK],
+        ImagePullFailed = "ImagePullFailed", Some(Rollout) => [Watch, RollBack],
         /// True: new pods cannot be scheduled.
-        Unschedulable = "Unschedulable", Some(Rollout)
-            => ["add capacity, or lower the requests", STATUS],
+        Unschedulable = "Unschedulable", Some(Rollout) => [ADD_CAPACITY, Status],
         /// True: a quota rejects new pods.
-        QuotaExceeded = "QuotaExceeded", Some(Rollout) => ["raise the quota of the namespace"],
+        QuotaExceeded = "QuotaExceeded", Some(Rollout)
+            => [Advice("raise the quota of the namespace")],
         /// True: admission control rejects new pods.
-        AdmissionDenied = "AdmissionDenied", Some(Rollout) => [STATUS],
+        AdmissionDenied = "AdmissionDenied", Some(Rollout) => [Status],
         /// True: Belay is removing its pause from the ScaledObject.
-        Resuming = "Resuming", Some(Health) => [WATCH],
+        Resuming = "Resuming", Some(Health) => [Watch],
         /// True: the rollout succeeded, and the pods must stay available for the `bake` time.
-        Baking = "Baking", Some(Health) => [WATCH],
+        Baking = "Baking", Some(Health) => [Watch],
         /// True: a Rollback is in progress.
-        RollingBack = "RollingBack", Some(Rollout) => [WATCH],
+        RollingBack = "RollingBack", Some(Rollout) => [Watch],
         /// True: the workload was recreated with a lower version, so Belay is restoring the last
         /// good one.
-        Restoring = "Restoring", Some(Rollout) => [WATCH],
+        Restoring = "Restoring", Some(Rollout) => [Watch],
         /// True: another field manager reverted the image; Belay reapplies it after a delay.
         ImageReverted = "ImageReverted", Some(Apply)
-            => [OWNERS, "run Helm with --post-renderer belay"],
+            => [Owners, Advice("run Helm with --post-renderer belay")],
         /// True: the migration for the next version is running, and the update waits until it ends.
-        Migrating = "Migrating", Some(Release) => [DESCRIBE_JOB, JOB_LOGS],
+        Migrating = "Migrating", Some(Release) => [DescribeJob, JobLogs],
     }
 }
 
@@ -92,95 +96,103 @@ table! {
     pub enum StalledReason: UpdateStep {
         /// An annotation or the workload's configuration is invalid.
         InvalidConfig = "InvalidConfig", Policy
-            => ["correct the workload's annotations, in its chart too"],
+            => [Advice("correct the workload's annotations, in its chart too")],
         /// An older workload uses the same target name or ScaledObject.
         DuplicateTarget = "DuplicateTarget", Policy
-            => ["give this workload another `target` or `scaledobject` annotation"],
+            => [Advice("give this workload another `target` or `scaledobject` annotation")],
         /// Another instance of the operator follows this target.
-        AnotherOperator = "AnotherOperator", Policy
-            => ["stop one of the two", "set the `adopt` annotation that the message shows"],
+        AnotherOperator = "AnotherOperator", Policy => [
+            Advice("stop one of the two"),
+            Advice("set the `adopt` annotation that the message shows")
+        ],
         /// The operator's allow-lists do not permit the repository, registry or host, or the
         /// repository does not exist.
-        NotAllowed = "NotAllowed", Policy
-            => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
+        NotAllowed = "NotAllowed", Policy => [
+            Advice("check the name, and the chart's allowRepos, registry.allow and allowHosts")
+        ],
         /// The running image is not from the expected repository; Belay never changes repositories.
         RepositoryDiffers = "RepositoryDiffers", Image
-            => ["set the `image` annotation to the running image's repository"],
+            => [Advice("set the `image` annotation to the running image's repository")],
         /// Another GitHub repository has taken the name of the one that was followed.
         RepositoryReplaced = "RepositoryReplaced", Policy
-            => ["check the `repo` annotation", "kubectl release leave {t}"],
+            => [Advice("check the `repo` annotation"), Leave],
         /// GitHub or the registry has no such repository, or the operator has no access to it.
-        RepositoryNotFound = "RepositoryNotFound", Policy
-            => ["check the `repo` annotation, and the chart's `github.tokenSecret` or \
-                 `registry.readPullSecrets`"],
+        RepositoryNotFound = "RepositoryNotFound", Policy => [
+            Advice("check the `repo` annotation, and the chart's `github.tokenSecret` or \
+                    `registry.readPullSecrets`")
+        ],
         /// Belay cannot tell from the running image's tag which version or image comes next.
-        CannotCompare = "CannotCompare", Policy
-            => ["set the annotation that the message names, or roll out a release by hand once"],
+        CannotCompare = "CannotCompare", Policy => [
+            Advice("set the annotation that the message names, or roll out a release by hand \
+                    once")
+        ],
         /// The name that the next Release needs is taken by a Release of another repository.
         ReleaseNameTaken = "ReleaseNameTaken", Release
-            => [HISTORY, "give the workload another `target` annotation"],
+            => [History, Advice("give the workload another `target` annotation")],
         /// The rollout made no progress until the deadline, and was not rolled back. Belay can
         /// still deploy a newer version.
-        Broken = "Broken", Rollout => [ROLLBACK, STATUS],
-        /// Two updates were rolled back within 24 hours, so Belay starts no new update.
-        BreakerOpen = "BreakerOpen", Release => [HISTORY, ALLOW],
+        Broken = "Broken", Rollout => [RollBack, Status],
+        /// Two updates were rolled back within 24 hours, so the next one needs a person. That ends
+        /// once an update has become healthy.
+        BreakerOpen = "BreakerOpen", Release => [History, Allow],
         /// The Rollback failed too.
-        RollbackFailed = "RollbackFailed", Health => [STATUS, HISTORY, OTHER_RELEASE],
+        RollbackFailed = "RollbackFailed", Health => [Status, History, OTHER_RELEASE],
         /// A GitOps controller owns the image, so Belay leaves it alone.
         ManagedByGitOps = "ManagedByGitOps", Apply
-            => [
-                "take the workload out of the GitOps controller",
-                "kubectl release leave {t}",
-                OWNERS
-            ],
+            => [Advice("take the workload out of the GitOps controller"), Leave, Owners],
         /// Another field manager keeps reverting the image.
-        TugOfWar = "TugOfWar", Apply => ["run Helm with --post-renderer belay", OWNERS],
+        TugOfWar = "TugOfWar", Apply => [Advice("run Helm with --post-renderer belay"), Owners],
         /// A person changed the image, and Belay leaves it alone.
-        ChangedByPerson = "ChangedByPerson", Apply => [RESUME],
+        ChangedByPerson = "ChangedByPerson", Apply => [Resume],
         /// Another field manager owns the image, and Belay does not overwrite it without your
         /// consent.
-        FieldConflict = "FieldConflict", Apply => ["kubectl release adopt {t}", OWNERS],
+        FieldConflict = "FieldConflict", Apply => [Adopt, Owners],
         /// The API server does not permit the operator to read or write what it must.
         [reserved] Forbidden = "Forbidden", Apply
-            => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
+            => [Advice("compare the operator's Role with its chart"), Doctor],
         /// The API server or an admission check rejects the change to the workload.
-        ApplyRefused = "ApplyRefused", Apply
-            => [
-                "make the image meet the admission policy, or ask the cluster admin; Belay retries",
-                WHY
-            ],
+        ApplyRefused = "ApplyRefused", Apply => [
+            Advice("make the image meet the admission policy, or ask the cluster admin; Belay \
+                    retries"),
+            Why
+        ],
         /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so
         /// Belay cannot see newer versions. It keeps asking, and continues once it gets an answer.
-        SourceUnavailable = "SourceUnavailable", Policy
-            => [
-                "check that the service is up and that the operator can reach it",
-                "against rate limits, use a credential or a longer `pollInterval`"
-            ],
+        SourceUnavailable = "SourceUnavailable", Policy => [
+            Advice("check that the service is up and that the operator can reach it"),
+            Advice("against rate limits, use a credential or a longer `pollInterval`")
+        ],
         /// Members of the group disagree on the repository, the range or the migration.
-        GroupMismatch = "GroupMismatch", Policy
-            => ["give every member the same value of the annotation that the message names"],
+        GroupMismatch = "GroupMismatch", Policy => [
+            Advice("give every member the same value of the annotation that the message names")
+        ],
         /// The migration cannot start: migrations are disabled, its CronJob is missing, not
         /// suspended or unsuitable, or the API server refuses its Job or the Job's pod.
-        MigrationCannotStart = "MigrationCannotStart", Release
-            => ["correct the CronJob that `before` names, or what refuses its Job", DESCRIBE_JOB],
+        MigrationCannotStart = "MigrationCannotStart", Release => [
+            Advice("correct the CronJob that `before` names, or what refuses its Job"),
+            DescribeJob
+        ],
         /// The migration has run for longer than the `deadline`. Belay does not stop it, and
         /// continues once it succeeds.
         MigrationOverdue = "MigrationOverdue", Release
-            => [DESCRIBE_JOB, JOB_LOGS, "to give up and block the release, delete the Job"],
+            => [DescribeJob, JobLogs, Advice("to give up and block the release, delete the Job")],
         /// The StatefulSet uses `OnDelete` or a partition, so a new image would not reach every
         /// pod.
         UnsupportedStrategy = "UnsupportedStrategy", Policy
-            => ["use `RollingUpdate` without a partition"],
+            => [Advice("use `RollingUpdate` without a partition")],
         /// The StatefulSet's template has changed, but Kubernetes waits for an unready old pod.
-        StuckPod = "StuckPod", Rollout => ["delete the pod with the command in the message", WHY],
+        StuckPod = "StuckPod", Rollout => [Why],
         /// The migration failed, so its version is blocked, and the database schema may be half
         /// changed. Belay can still deploy a newer version.
-        MigrationFailed = "MigrationFailed", Release
-            => [JOB_LOGS, DESCRIBE_JOB, "publish a newer release, or correct the cause and retry"],
+        MigrationFailed = "MigrationFailed", Release => [
+            JobLogs,
+            DescribeJob,
+            Publish("publish a newer release, or correct the cause and retry")
+        ],
         /// The registry has deleted the digest that the workload is pinned to, so no new pod can
         /// start. Belay has not deployed the tag's newer image yet.
         Withdrawn = "Withdrawn", Image
-            => [WHY, "give each push a second tag, so that the registry keeps its digest"],
+            => [Why, Advice("give each push a second tag, so that the registry keeps its digest")],
     }
 }
 
@@ -210,32 +222,33 @@ named_values! {
         ChangedByAdmission = "ChangedByAdmission",
         /// The operator has no GitHub credentials, so it finds new releases later.
         Unauthenticated = "Unauthenticated"
-            => ["set the chart's `github.tokenSecret.name` or `github.app`"],
+            => [Advice("set the chart's `github.tokenSecret.name` or `github.app`")],
         /// The repository has more releases than Belay reads; the oldest are ignored.
-        ListTruncated = "ListTruncated" => ["remove old releases"],
+        ListTruncated = "ListTruncated" => [Advice("remove old releases")],
         /// The running tag now points to another image; Belay changes nothing.
-        TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
+        TagMoved = "TagMoved" => [Advice("publish a new release instead of moving a tag")],
         /// Belay does not update one of the containers that run this image, because the `container`
         /// annotation leaves it out or because it runs another version.
         ContainerLeftOut = "ContainerLeftOut"
-            => ["add it to the `container` annotation if it should move too"],
+            => [Advice("add it to the `container` annotation if it should move too")],
         /// The rollout continues without a pause, because the pause did not take effect.
-        RolledUnpaused = "RolledUnpaused" => ["check KEDA and the ScaledObject"],
+        RolledUnpaused = "RolledUnpaused" => [Advice("check KEDA and the ScaledObject")],
         /// The pause was removed, but Belay could not confirm that autoscaling resumed.
-        ResumeUnproven = "ResumeUnproven" => ["check KEDA and the ScaledObject"],
+        ResumeUnproven = "ResumeUnproven" => [Advice("check KEDA and the ScaledObject")],
         /// A pause of the ScaledObject has expired, but Belay cannot remove or renew it.
         PauseOverdue = "PauseOverdue"
-            => ["grant the operator `patch` on ScaledObjects, as the chart does"],
+            => [Advice("grant the operator `patch` on ScaledObjects, as the chart does")],
         /// The operator cannot list nodes, so the image's platforms were not checked.
-        PlatformsNotChecked = "PlatformsNotChecked" => ["set the chart's `rbac.nodes` to true"],
+        PlatformsNotChecked = "PlatformsNotChecked"
+            => [Advice("set the chart's `rbac.nodes` to true")],
         /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
         /// rollout. The matching event is `PodsNotWatched`.
-        PodsListed = "PodsListed" => ["grant the operator `watch` on pods"],
+        PodsListed = "PodsListed" => [Advice("grant the operator `watch` on pods")],
         /// The namespace's release limit is invalid; the default is used.
         ReleaseLimitInvalid = "ReleaseLimitInvalid"
-            => ["correct the namespace's `release-limit` annotation"],
+            => [Advice("correct the namespace's `release-limit` annotation")],
         /// The workload has Belay annotations that this operator does not know.
-        UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
+        UnknownAnnotation = "UnknownAnnotation" => [Advice("correct or remove them")],
         /// Belay's last request to GitHub or the registry did not return a complete list, so it may
         /// have missed a newer version.
         SourceUnread = "SourceUnread",
@@ -245,40 +258,44 @@ named_values! {
         /// Another target in the namespace follows the same repository, and was rolled back from
         /// the version that this target runs.
         NeighbourRolledBack = "NeighbourRolledBack"
-            => ["give both the same `group` annotation if they must run one version"],
+            => [Advice("give both the same `group` annotation if they must run one version")],
         /// The migration for a higher version has already succeeded, so the running version uses a
         /// newer database schema than its own.
-        NewerSchema = "NewerSchema" => [HISTORY],
+        NewerSchema = "NewerSchema" => [History],
         /// Belay gives new image tags the same form as the running one. The message shows that
         /// form.
         TagFormDerived = "TagFormDerived",
         /// A release may be newer than the running one, but Belay is not sure, so it does not
         /// deploy it.
         NextReleaseUnclear = "NextReleaseUnclear"
-            => ["do what the message says, if you want that release"],
+            => [Advice("do what the message says, if you want that release")],
         /// The workload names a fixed tag without a digest, so a new pod may pull any image of that
         /// tag.
         NotPinned = "NotPinned",
         /// There may be no image to roll back to, because the registry deletes old images or Belay
         /// does not know the previous digest.
         NoWayBack = "NoWayBack"
-            => ["give each push a second tag, so that the registry keeps its digest"],
+            => [Advice("give each push a second tag, so that the registry keeps its digest")],
         /// The tag is pushed again before `min-age` has passed, so no image gets old enough to
         /// deploy.
         NeverOldEnough = "NeverOldEnough"
-            => ["shorten `min-age`, or follow a tag that moves less often"],
+            => [Advice("shorten `min-age`, or follow a tag that moves less often")],
         /// The running version's GitHub release, tag or digest was deleted. Belay does not roll
         /// back for that, because routine cleanup jobs delete them too.
-        Withdrawn = "Withdrawn" => ["ask the publisher why", ROLLBACK],
+        Withdrawn = "Withdrawn" => [Advice("ask the publisher why"), RollBack],
         /// The annotations of the group's members differ, as they do for a moment during `helm
         /// upgrade`. No update starts, and after a minute the members stall with `GroupMismatch`.
         GroupDiffers = "GroupDiffers",
         /// A container keeps crashing, either during a rollout while the old pods still serve, or
         /// after the `bake` time.
-        CrashLoop = "CrashLoop" => ["kubectl logs POD --previous"],
+        CrashLoop = "CrashLoop" => [PodLogs],
         /// The target is stalled, and this note's message is the command that lets updates
         /// continue.
         NextCommand = "NextCommand",
+        /// The registry denies access, and the operator has found no pull secret for it.
+        PullSecretMissing = "PullSecretMissing" => [Why],
+        /// The operator is not allowed to read the pull secrets of the workload's pods.
+        PullSecretsForbidden = "PullSecretsForbidden" => [Why],
     }
 }
 

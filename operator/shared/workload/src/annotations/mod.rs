@@ -26,7 +26,8 @@ pub use self::{
     window::Windows,
 };
 pub use crate::{
-    ContainerName, LiveContainer, is_gitops, is_helm, is_kubectl, managers::DeploymentTools,
+    ContainerName, LiveContainer, is_gitops, is_helm, is_interactive_tool, is_kubectl,
+    managers::DeploymentTools,
 };
 
 /// The post-renderer copies settings from a pod template to its workload, and the annotation

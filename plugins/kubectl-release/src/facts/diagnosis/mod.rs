@@ -14,7 +14,7 @@ mod steps;
 
 use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::TargetStatus};
 pub use belay_engine::advice::Retry;
-use belay_engine::advice::Steps;
+use belay_engine::advice::{ShownStep, Steps};
 use jiff::Timestamp;
 
 use self::evidence::Evidence;
@@ -46,8 +46,8 @@ pub struct Diagnosis {
     /// What the operator lacks for this target.
     pub setup_problems: Vec<SetupProblem>,
     pub remarks: Vec<Remark>,
-    /// What to do, best first. A step is either a sentence or a command that can be pasted.
-    pub next_steps: Vec<String>,
+    /// What to do, best first.
+    pub next_steps: Vec<ShownStep>,
     /// How to deploy a blocked version again. That is a person's choice, and never a next step.
     pub retry: Option<Retry>,
 }

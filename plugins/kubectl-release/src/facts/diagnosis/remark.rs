@@ -17,9 +17,15 @@ const GOOD_TO_KNOW: [Note; 6] = [
     Note::Unauthenticated,
 ];
 
-/// The notes that appear as the cause, as a next step, or beside the source.
-const SHOWN_ELSEWHERE: [Note; 3] =
-    [Note::NextCommand, Note::NextReleaseUnclear, Note::TagFormDerived];
+/// The notes that appear as the cause, as a next step, as a problem of the setup, or beside the
+/// source.
+const SHOWN_ELSEWHERE: [Note; 5] = [
+    Note::NextCommand,
+    Note::NextReleaseUnclear,
+    Note::PullSecretMissing,
+    Note::PullSecretsForbidden,
+    Note::TagFormDerived,
+];
 
 /// A note of the status, ready to be shown.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,17 +1,25 @@
 //! Proposes the next steps for a target's cause and setup. The engine's `Adviser` then makes them
 //! safe, as it does for notifications.
 
-use belay_api::{annotations::AnnotationKey, shell::quote, target::StalledReason};
-use belay_engine::advice::{Adviser, Steps, is_block, plugin_verb};
+use belay_api::{
+    Release, annotations::AnnotationKey, gates::WaitReason, shell::quote, target::StalledReason,
+};
+use belay_engine::{
+    advice::{Adviser, Steps, Suggestion, is_block},
+    history,
+};
 
 use super::{
     cause::{Cause, CauseOrigin},
     evidence::Evidence,
 };
-use crate::facts::{
-    helm::{HelmRelease, review},
-    history::previous_release,
-    setup::SetupProblem,
+use crate::{
+    facts::{
+        helm::{HelmRelease, review},
+        history::previous_release,
+        setup::SetupProblem,
+    },
+    read::lease::list_operator_pods,
 };
 
 /// The step that precedes an approval if the update would skip a Helm hook.
@@ -26,33 +34,37 @@ pub(super) fn find(
     // Nothing moves while no operator runs, and the status may be stale, so that comes first.
     if let Some(outage) = evidence.snapshot.outage() {
         let doctor = format!("kubectl release doctor -n {}", quote(&evidence.snapshot.namespace));
-        return Steps { next: vec![outage.command.clone(), doctor], retry: None };
+        let steps = [list_operator_pods(&outage.namespace), doctor].map(Suggestion::Kubectl);
+        return Steps { next: evidence.placeholders.show_all(steps), retry: None };
     }
 
     let releases: Vec<_> = evidence.snapshot.releases.values().collect();
     let window =
         evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::Window));
+    let waits_for = evidence.status.waiting.as_ref().and_then(|waiting| waiting.reason.known());
     let adviser = Adviser {
         status: evidence.status,
         releases: &releases,
         placeholders: evidence.placeholders,
         serves_nothing: serves_nothing(evidence),
         has_window: window.is_some(),
+        is_breaker_open: waits_for == Some(WaitReason::BreakerOpen),
     };
 
     let faults = setup.iter().filter(|problem| !problem.is_guess);
     let mut proposed: Vec<_> = faults.flat_map(|problem| problem.fixes.clone()).collect();
-    proposed.extend(adviser.planned_command());
+    proposed.extend(adviser.planned_step());
     if let Some(cause) = cause {
         proposed.extend(for_cause(evidence, &adviser, cause));
     }
-    proposed.extend(for_stuck_release(evidence, &proposed));
+    proposed.extend(for_stuck_release(evidence, &adviser, &proposed));
 
     let mut steps = adviser.make_safe(proposed);
-    if let Some(approval) = steps.approval_position()
+    if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
         && skips_a_hook(evidence)
     {
-        steps.next.insert(approval, UPGRADE_WITH_HELM.to_owned());
+        let warning = Suggestion::Warning(UPGRADE_WITH_HELM.to_owned());
+        steps.next.splice(approval..approval, evidence.placeholders.show_all([warning]));
     }
     steps
 }
@@ -64,7 +76,7 @@ fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
     review::skipped_hook(&helm_release, live, evidence.prefix).is_some()
 }
 
-fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<String> {
+fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<Suggestion> {
     match &cause.origin {
         CauseOrigin::Rollback => {
             let active = evidence.snapshot.active_release();
@@ -72,12 +84,14 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
                 active.and_then(|active| previous_release(adviser.releases, active)),
             )
         }
-        CauseOrigin::Candidate { gate: Some(gate), .. } if is_block(*gate) => {
-            adviser.steps_after_block(None)
+        CauseOrigin::Candidate { gate: Some(gate), tag } if is_block(*gate) => {
+            adviser.steps_after_block(release_of(adviser, tag))
         }
-        CauseOrigin::Observing => command_to_end_observing(evidence).into_iter().collect(),
+        CauseOrigin::Observing => {
+            command_to_end_observing(evidence).map(Suggestion::Kubectl).into_iter().collect()
+        }
         _ => match cause.explanation {
-            Some(explanation) => explanation.commands_for(&evidence.placeholders),
+            Some(explanation) => explanation.suggestions(&evidence.placeholders),
             None => Vec::new(),
         },
     }
@@ -96,18 +110,30 @@ fn command_to_end_observing(evidence: &Evidence<'_>) -> Option<String> {
 
 /// Returns a step for a newer release that is stuck, even if that is not the cause. During a stall
 /// there is none, because the stall is the greater problem.
-fn for_stuck_release(evidence: &Evidence<'_>, earlier: &[String]) -> Option<String> {
+fn for_stuck_release(
+    evidence: &Evidence<'_>,
+    adviser: &Adviser<'_>,
+    earlier: &[Suggestion],
+) -> Option<Suggestion> {
     if evidence.state.stalled.is_some() {
         return None;
     }
     let stuck = evidence.stuck_release?;
-    // The step for a blocked release is only the general advice to publish a new version. It is
-    // left out if an earlier step already does more than show the status.
-    let has_advice = earlier.iter().any(|step| plugin_verb(step) != Some("status"));
-    if stuck.is_blocked() && has_advice {
+    if !stuck.is_blocked() {
+        return stuck.next_step(&evidence.placeholders);
+    }
+
+    // The step for a blocked release is only general advice. It is left out if an earlier step
+    // already does more than show the status.
+    if !earlier.iter().all(Suggestion::shows_status) {
         return None;
     }
-    stuck.next_step(evidence.placeholders.target, evidence.placeholders.namespace)
+    let blocked = release_of(adviser, &stuck.gated.as_ref()?.tag);
+    adviser.steps_after_block(blocked).into_iter().next()
+}
+
+fn release_of<'a>(adviser: &Adviser<'a>, version: &str) -> Option<&'a Release> {
+    adviser.releases.iter().copied().find(|release| history::tag(release) == version)
 }
 
 /// Whether the target has no available pod, and Belay will not change that by itself.

@@ -244,13 +244,14 @@ fn every_phase_of_a_crash_loop_reads_the_same(
     };
     let expected = "pod cart-1 app CrashLoopBackOff: exit code 3 (Error), 4 restarts";
     assert_eq!(scene.cause().sentence(), expected);
-    assert_eq!(scene.diagnosis().next_steps[0], "kubectl logs cart-1 -c app --previous");
+    assert_eq!(scene.diagnosis().next_steps[0].text, "kubectl logs cart-1 -c app --previous");
 }
 
 #[test]
 fn the_words_of_a_message_choose_no_step() {
     let scene = Scene::progressing(ProgressingReason::Rolling).saying("the Job CrashLoopBackOff");
-    assert_eq!(scene.diagnosis().next_steps, ["kubectl release status cart -w"]);
+    let steps: Vec<_> = scene.diagnosis().next_steps.into_iter().map(|step| step.text).collect();
+    assert_eq!(steps, ["kubectl release status cart -w"]);
 }
 
 #[rstest]
@@ -271,13 +272,12 @@ const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
 
 /// v0.5.0 is blocked in each scene.
 #[rstest]
-#[case::after_a_failure(rolled_back(), PUBLISH)]
-#[case::after_a_persons_rollback(ready().ran("v0.5.0", "Healthy"), PUBLISH)]
+#[case::after_a_failure(rolled_back(), PUBLISH.template())]
+#[case::after_a_persons_rollback(ready().ran("v0.5.0", "Healthy"), PUBLISH.template())]
 #[case::during_a_rollback(
     Scene::progressing(ProgressingReason::RollingBack),
     "kubectl release status cart -w"
 )]
-#[case::after_two_failures(stalled(StalledReason::BreakerOpen), "kubectl release history cart")]
 #[case::if_the_operator_offers_it(
     stalled(StalledReason::Withdrawn).note(Note::NextCommand, "kubectl release resume cart -n shop --allow v0.5.0"),
     "kubectl release why cart",
@@ -287,9 +287,17 @@ const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
 fn a_blocked_version_is_no_next_step(#[case] scene: Scene, #[case] first: &str) {
     let Diagnosis { next_steps, retry, .. } =
         scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
-    assert!(next_steps[0].starts_with(first), "{next_steps:?}");
-    assert!(next_steps.iter().all(|step| !step.contains("allow")), "{next_steps:?}");
+    assert!(next_steps[0].text.starts_with(first), "{next_steps:?}");
+    assert!(next_steps.iter().all(|step| !step.text.contains("allow")), "{next_steps:?}");
     assert_eq!(retry.unwrap().command, RETRY);
+}
+
+#[test]
+fn a_fix_that_waits_at_the_breaker_is_the_next_step_and_no_retry() {
+    let scene = stalled(StalledReason::BreakerOpen).note(Note::NextCommand, RETRY);
+    let Diagnosis { next_steps, retry, .. } =
+        scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
+    assert_eq!((next_steps[0].text.as_str(), retry), (RETRY, None));
 }
 
 #[test]
@@ -298,10 +306,11 @@ fn a_blocked_version_is_the_next_step_if_nothing_else_can_serve() {
     let Diagnosis { next_steps, retry, .. } =
         scene.candidate("v0.5.0", Some(Gate::Blocked)).diagnosis();
     assert!(
-        next_steps[0].starts_with("no pod serves") && next_steps[0].contains("blocked v0.5.0"),
+        next_steps[0].text.starts_with("no pod serves")
+            && next_steps[0].text.contains("blocked v0.5.0"),
         "{next_steps:?}"
     );
-    assert_eq!((next_steps[1].as_str(), retry), (RETRY, None));
+    assert_eq!((next_steps[1].text.as_str(), retry), (RETRY, None));
 }
 
 #[rstest]
@@ -317,8 +326,8 @@ fn nobody_is_told_to_publish_while_a_newer_version_waits(
 ) {
     let scene = scene.candidate("v0.6.0", Some(gate)).candidate("v0.5.0", Some(Gate::Blocked));
     let next = scene.diagnosis().next_steps;
-    assert_eq!(next[0], format!("kubectl release {expected}"));
-    assert!(next.iter().all(|step| !step.contains("publish")), "{next:?}");
+    assert_eq!(next[0].text, format!("kubectl release {expected}"));
+    assert!(next.iter().all(|step| !step.text.contains("publish")), "{next:?}");
 }
 
 #[rstest]

@@ -1,5 +1,6 @@
 //! The result of a check, and its form in JSON and YAML output.
 
+use belay_api::shell::ClusterFlags;
 use serde_json::{Value, json};
 
 use super::{check::Check, guard::Guard};
@@ -10,6 +11,7 @@ use crate::{
         setup::SetupProblem,
     },
     print::Icon,
+    read::UnknownReason,
 };
 
 /// The severity of a finding.
@@ -105,15 +107,31 @@ impl Finding {
             && !other.object.is_empty()
     }
 
+    /// Reports that a check could not read `what`. It is no problem if the user may not read it,
+    /// because developers often have permissions only in their own namespace.
+    pub fn unread(check: Check, what: &str, why: &UnknownReason) -> Self {
+        let no_object = "";
+        if matches!(why, UnknownReason::Forbidden(_)) {
+            let message = format!("{what}: not checked, because you lack the permission");
+            return Self::new(check, Level::Note, no_object, message);
+        }
+        Self::new(check, Level::Warning, no_object, format!("{what}: unknown: {}", why.describe()))
+    }
+
     #[must_use]
     pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
         self
     }
 
-    pub fn from_setup_problem(check: Check, object: String, problem: SetupProblem) -> Self {
+    pub fn from_setup_problem(
+        check: Check,
+        object: String,
+        problem: SetupProblem,
+        flags: &ClusterFlags,
+    ) -> Self {
         let level = if problem.is_guess { Level::Warning } else { Level::Error };
-        let fix = if problem.fixes.is_empty() { None } else { Some(problem.fixes.join(" && ")) };
+        let fix = problem.command(flags);
         Self { fix, ..Self::new(check, level, object, problem.message) }
     }
 

@@ -3,7 +3,7 @@
 //! The operator takes an image from some field managers, such as Helm, but not from a person or a
 //! GitOps controller. Users should learn that before an update stalls on it.
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{NextStep, annotations::AnnotationKey};
 use belay_engine::annotations::{DeploymentTools, is_gitops, is_helm, is_kubectl};
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Identity, Operation, Ownership};
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -37,7 +37,7 @@ pub(super) fn check_owners(
     if let Some(gitops) = others.iter().find(|owner| is_gitops(owner.manager())) {
         let message = format!("{} owns {field}, so Belay does not update it", gitops.manager());
         let finding = target.finding(Check::GitOps, Level::Error, message);
-        return Some(finding.with_fix(target.command("why")));
+        return Some(finding.with_fix(target.command(NextStep::Why)));
     }
 
     if let Some(owner) = others.iter().find(|owner| !may_take_from(target, live, container, owner))
@@ -52,7 +52,7 @@ pub(super) fn check_owners(
             level = Level::Warning;
         }
         return Some(
-            target.finding(Check::Owner, level, message).with_fix(target.command("adopt")),
+            target.finding(Check::Owner, level, message).with_fix(target.command(NextStep::Adopt)),
         );
     }
 
@@ -118,7 +118,7 @@ pub(super) fn check_overwritten(
     let fix = if owners.iter().any(|manager| is_helm(manager)) {
         USE_POST_RENDERER.to_owned()
     } else {
-        target.command("why")
+        target.command(NextStep::Why)
     };
     Some(target.finding(Check::Overwritten, Level::Warning, message).with_fix(fix))
 }

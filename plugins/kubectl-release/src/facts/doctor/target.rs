@@ -2,9 +2,11 @@
 //! `helm upgrade` would do to that image.
 
 use belay_api::{
+    NextStep,
     reasons::TargetReadyReason,
     target::{TargetStatus, UpdateStep},
 };
+use belay_engine::advice::Suggestion;
 use jiff::Timestamp;
 use kube::api::DynamicObject;
 
@@ -40,6 +42,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
             Check::Setup,
             target.qualified_name(),
             problem.clone(),
+            &target.snapshot.cluster_flags,
         ));
     }
     findings.extend(check_pause(target, &status, now));
@@ -153,22 +156,23 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
         return finding;
     }
 
-    // Skip the fixes that the check of the setup prints. A step that ends in a colon only
-    // introduces the step after it, so it cannot stand alone.
-    let step = diagnosis
-        .next_steps
-        .iter()
-        .find(|step| diagnosis.setup_problems.iter().all(|problem| !problem.fixes.contains(step)));
+    // Skip the fixes that the check of the setup prints. A warning only introduces the step after
+    // it, so it cannot stand alone.
+    let step = diagnosis.next_steps.iter().find(|step| {
+        diagnosis.setup_problems.iter().all(|problem| !problem.fixes.contains(&step.suggestion))
+    });
     match step {
-        Some(step) if !step.ends_with(':') => finding.with_fix(step),
-        _ => finding.with_fix(target.command("why")),
+        Some(step) if !matches!(step.suggestion, Suggestion::Warning(_)) => {
+            finding.with_fix(&step.text)
+        }
+        _ => finding.with_fix(target.command(NextStep::Why)),
     }
 }
 
 fn report_stuck(target: &TargetInputs<'_>, stuck: &StuckRelease) -> Finding {
-    let fix = stuck.next_step(&target.snapshot.name, target.namespace);
+    let fix = stuck.next_step(&target.snapshot.placeholders(target.namespace));
     let finding = target.finding(Check::Stuck, Level::Warning, &stuck.line);
-    finding.with_fix(fix.unwrap_or_else(|| target.command("why")))
+    finding.with_fix(target.command(fix.unwrap_or(NextStep::Why.into())))
 }
 
 fn report_remark(target: &TargetInputs<'_>, remark: &Remark) -> Finding {
@@ -449,7 +453,10 @@ mod tests {
 
     #[test]
     fn no_fix_deploys_a_blocked_version() {
-        let status = json!({ "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }] });
+        let status = json!({
+            "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }],
+            "blocked": [{ "from": "v1.2.0", "reason": "RolloutFailed" }],
+        });
         let snapshot = &snapshot(&[], serde_json::from_value(status).unwrap());
         let prefix = &AnnotationPrefix::default();
         let target = TargetInputs { snapshot, prefix, namespace: None, guards: &Guards::default() };

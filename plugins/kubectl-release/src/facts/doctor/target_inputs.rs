@@ -1,6 +1,7 @@
 //! What the checks of one target have in common.
 
 use belay_api::AnnotationPrefix;
+use belay_engine::advice::Suggestion;
 
 use super::{
     check::Check,
@@ -30,9 +31,8 @@ impl TargetInputs<'_> {
     }
 
     /// Formats a suggested command for this target.
-    pub(super) fn command(&self, verb: &str) -> String {
-        let flag = self.namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
-        format!("kubectl release {verb} {}{flag}", self.snapshot.name)
+    pub(super) fn command(&self, step: impl Into<Suggestion>) -> String {
+        self.snapshot.placeholders(self.namespace).show(&step.into()).unwrap_or_default()
     }
 
     pub(super) fn finding(

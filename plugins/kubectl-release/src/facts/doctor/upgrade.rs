@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::ClusterFlags};
 use belay_ownership::Identity;
 use belay_render_rules::{
     ApplyMode, Settings,
@@ -62,6 +62,7 @@ impl<'a> Upgrade<'a> {
         deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
         reported_uids: &'a BTreeSet<String>,
+        cluster_flags: ClusterFlags,
     ) -> Self {
         let apply = match record.method {
             ApplyMethod::ServerSide => ApplyMode::ServerSide,
@@ -69,7 +70,7 @@ impl<'a> Upgrade<'a> {
         };
         let newest = chart::history_of(record);
         let deployed = chart::to_history(&record.namespace, deployed);
-        let settings = Settings { apply, ..Settings::default() };
+        let settings = Settings { apply, cluster_flags, ..Settings::default() };
         let used_belay = chart::used_belay(record);
         Self { settings, newest, deployed, used_belay, record, prefix, reported_uids }
     }
@@ -106,7 +107,8 @@ impl<'a> Upgrade<'a> {
 
         // Sort the field findings last, so that their shared command is printed once.
         findings.sort_by_key(|finding| finding.field.is_some());
-        let command = suggestion.command(self.record, &self.settings.image_owners);
+        let command = suggestion.command(self.record, &self.settings.image_owners)
+            + self.settings.cluster_flags.for_helm();
         for finding in findings.iter_mut().filter(|finding| finding.field.is_some()) {
             finding.fix = Some(command.clone());
         }
@@ -280,7 +282,7 @@ impl<'a> Upgrade<'a> {
 
         let is_safe = *remedy == Remedy::KeptByDefault && self.used_belay;
         let finding = if is_safe {
-            let message = format!("{message}; the post-renderer prevents that");
+            let message = format!("the post-renderer keeps {kind} {name} {path} at {shown_live}");
             self.finding(Check::Fields, Level::Ok, message)
         } else {
             self.finding(Check::Fields, Level::Warning, message)

@@ -14,7 +14,6 @@ use belay_engine::{
     advice::failure_sentence,
     approval::{Approved, Rejected},
     history::{self, activations, last_activation},
-    stored::job_in,
 };
 use jiff::Timestamp;
 
@@ -22,7 +21,10 @@ pub use self::{
     entry::{HistoryEntry, describe_initiator, image_tag, is_active},
     rollback::{DEFAULT_REASON, describe_requester, find_activating_rollback, given_reason},
 };
-use super::{obstacle::note_message, summary::TargetSummary};
+use super::{
+    obstacle::{is_stopped_by_migration, note_message},
+    summary::TargetSummary,
+};
 use crate::read::Snapshot;
 
 /// Summarizes all Releases, most recently activated first.
@@ -82,9 +84,9 @@ pub fn add_migrations(entries: &mut [HistoryEntry], releases: &[&Release], statu
             entry.note = Some(migration.message.clone());
         } else if let Some(candidate) = find_candidate(status, history::tag(release))
             && let Some(message) = &candidate.message
-            && job_in(message).is_some()
+            && is_stopped_by_migration(status)
+            && last_activation(release).is_none()
         {
-            // The message names a migration's Job, so that migration is what stops this version.
             entry.note = Some(message.clone());
         }
     }

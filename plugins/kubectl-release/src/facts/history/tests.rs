@@ -184,7 +184,10 @@ fn the_failure_before_the_active_release_names_its_cause() {
     let active = release("web-1", &status(DAY_3, None, "Healthy"));
     let advice = previous_failure(&[&failed, &active], &active);
     assert_eq!(advice.as_deref(), Some("2.0.0 failed: no such image"));
-    assert_eq!(remedy(&failed), Some("check the image and the pull secret"));
+    assert_eq!(
+        remedy(&failed),
+        Some(belay_api::NextStep::Advice("check the image and the pull secret"))
+    );
     assert_eq!(previous_failure(&[&superseded, &active], &active), None);
 }
 

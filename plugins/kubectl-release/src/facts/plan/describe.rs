@@ -81,10 +81,10 @@ pub(super) fn describe_next_update(
 ) -> String {
     if will_hold {
         let held = image_tag(to);
-        return format!("held at {held}: nothing moves until `kubectl release resume`");
+        return format!("held at {held}: nothing moves until you resume it");
     }
     if let Some(held) = live.hold(prefix) {
-        return format!("held ({held}): nothing moves until `kubectl release resume`");
+        return format!("held ({held}): nothing moves until you resume it");
     }
 
     let from_tag = history::tag(from);
@@ -97,8 +97,8 @@ pub(super) fn describe_next_update(
         format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
     } else if to_rank.is_downgrade_from(&from_rank) {
         format!(
-            "releases above {to_tag} up to {from_tag} are blocked; the next one above {from_tag} \
-             will be applied; --hold to stay"
+            "releases above {to_tag} up to {from_tag} are blocked; the next new release will \
+             be applied; --hold to stay"
         )
     } else {
         "nothing is blocked; the next newer release will be applied; --hold to stay".to_owned()

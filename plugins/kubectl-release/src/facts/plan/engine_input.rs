@@ -7,8 +7,8 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{
     group::{Group, Peer},
     observed::{
-        Automation, Fact as EngineFact, Limitations, Neighbours, Observed, TargetRecord,
-        WorkloadFacts,
+        Automation, Fact as EngineFact, Limitations, Neighbours, Observed, Registries,
+        TargetRecord, WorkloadFacts,
     },
     settings::Settings,
 };
@@ -64,6 +64,8 @@ pub(super) fn to_observed(
     let releases = releases.iter().map(|release| release.value.clone().into()).collect();
     let peers = members.iter().filter_map(|member| to_peer(member, &release_key));
     let group = Group::new(peers.map(Into::into).collect()).into();
+    // Only the operator knows `registry.allow`, so that check is left to it.
+    let registries = Registries::Listed { forbidden_images: Vec::new() };
 
     Ok(Observed {
         namespace: snapshot.namespace.clone(),
@@ -79,7 +81,10 @@ pub(super) fn to_observed(
         claims: Vec::new(),
         pause_refused: None,
         digest_checks: BTreeMap::new(),
-        neighbours: EngineFact::known(Neighbours { group, ..Neighbours::default() }, now),
+        neighbours: EngineFact::known(
+            Neighbours { group, registries, ..Neighbours::default() },
+            now,
+        ),
         refused_apply: None,
         limitations: Limitations::default(),
         automation: Automation::default(),

@@ -4,6 +4,7 @@
 //! workload itself. It then ignores the workload without any error.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_engine::advice::Suggestion;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::problem::SetupProblem;
@@ -45,5 +46,5 @@ pub fn misplaced_annotations(
         object.namespace()?,
         assignments.join(" ")
     );
-    Some(SetupProblem::certain(message, vec![fix]))
+    Some(SetupProblem::certain(message, vec![Suggestion::Kubectl(fix)]))
 }

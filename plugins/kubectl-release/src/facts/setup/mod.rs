@@ -15,7 +15,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use self::operator::OperatorName;
 pub use self::{
     misplaced::misplaced_annotations,
-    operator::{INSTALL_COMMAND, OperatorDeployment},
+    operator::{OperatorDeployment, install_command},
     problem::SetupProblem,
 };
 use crate::read::Snapshot;

@@ -1,6 +1,7 @@
 //! Reads the operator's settings from its Deployment, and builds the commands that change them.
 
-use belay_api::target::TargetStatus;
+use belay_api::{shell::ClusterFlags, target::TargetStatus};
+use belay_engine::advice::Suggestion;
 use kube::ResourceExt as _;
 
 use crate::read::slim::Deployment;
@@ -9,9 +10,10 @@ use crate::read::slim::Deployment;
 /// variable that the guide uses.
 const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
 
-/// The command that installs Belay.
-pub const INSTALL_COMMAND: &str = "helm install belay \"${CHART:?set it to the chart of Belay}\" \
-                           -n belay-system --create-namespace";
+/// Returns the command that installs Belay.
+pub fn install_command(flags: &ClusterFlags) -> String {
+    flags.helm(format!("install belay {CHART} -n belay-system --create-namespace"))
+}
 
 /// The namespace and name of the operator's Lease, which are also those of its Deployment.
 #[derive(Clone, Copy)]
@@ -61,13 +63,13 @@ impl<'d> OperatorDeployment<'d> {
     }
 
     /// Returns the command that turns a value of the chart on.
-    pub(super) fn command_to_enable(self, value: &str) -> String {
+    pub(super) fn command_to_enable(self, value: &str) -> Suggestion {
         let release =
             self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
         let namespace = self.0.namespace().unwrap_or_default();
-        format!(
+        Suggestion::Helm(format!(
             "helm upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values \
              --set {value}=true"
-        )
+        ))
     }
 }

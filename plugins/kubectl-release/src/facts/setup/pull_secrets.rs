@@ -4,25 +4,15 @@
 //! `registry.readPullSecrets`, and a RoleBinding in the workload's namespace. The registry only
 //! says that it denied the request, so this module works out which of the three is missing.
 
-use belay_api::{
-    NamedValue as _,
-    target::{Gate, Note, StalledReason, TargetStatus, UpdateStep},
-};
+use belay_api::target::{Note, TargetStatus};
+use belay_engine::advice::Suggestion;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
     operator::{OperatorDeployment, OperatorName},
     problem::SetupProblem,
 };
-use crate::facts::live::parse_workload;
-
-// No reason in the status tells these two cases from others, so the operator's messages are
-// searched for them.
-
-/// A part of the message that the operator may not read the namespace's pull secrets.
-const SECRETS_FORBIDDEN: &str = "RoleBinding";
-/// A part of the message that the registry has denied an anonymous request.
-const ANONYMOUS_DENIED: &str = "without a pull secret";
+use crate::facts::{live::parse_workload, obstacle::note_message};
 
 /// Finds what the operator lacks to log in. `operator` is `None` if the user may not read its
 /// Deployment.
@@ -32,12 +22,12 @@ pub(super) fn find_problem(
     operator: Option<OperatorDeployment<'_>>,
 ) -> Option<SetupProblem> {
     let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator);
-    if registry_message_contains(status, SECRETS_FORBIDDEN) {
+    if note_message(status, Note::PullSecretsForbidden).is_some() {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
         return Some(SetupProblem::certain(message, vec![command]));
     }
 
-    let is_denied = registry_message_contains(status, ANONYMOUS_DENIED);
+    let is_denied = note_message(status, Note::PullSecretMissing).is_some();
     let secrets = pull_secret_names(object);
     if let Some(operator) = operator
         && !operator.has_option("read-pull-secrets")
@@ -86,7 +76,7 @@ struct RoleBinding {
     /// The name of the ClusterRole that it refers to.
     role: String,
     /// The command that creates it.
-    command: String,
+    command: Suggestion,
 }
 
 impl RoleBinding {
@@ -105,7 +95,7 @@ impl RoleBinding {
              --serviceaccount={}:{account}",
             lease.namespace
         );
-        Self { role, command }
+        Self { role, command: Suggestion::Kubectl(command) }
     }
 }
 
@@ -125,24 +115,4 @@ fn needs_no_pull_secret(object: &DynamicObject, operator: OperatorDeployment<'_>
         .iter()
         .any(|(key, value)| key.ends_with("/image-check") && value == "skip");
     has_login || skips_check
-}
-
-/// Whether a message about the source or the registry contains `text`. Other messages are not
-/// searched: they quote admission policies and containers, whose text must not choose a command.
-fn registry_message_contains(status: &TargetStatus, text: &str) -> bool {
-    let candidates = status
-        .candidates
-        .iter()
-        .filter(|candidate| candidate.known_gate().and_then(Gate::step) == Some(UpdateStep::Image));
-    // The step `Policy` has the stalls about the source, such as `RepositoryNotFound`.
-    let conditions = status.conditions.iter().filter(|condition| {
-        let stall = condition.reason.parse::<StalledReason>().ok();
-        stall.map(StalledReason::step) == Some(UpdateStep::Policy)
-            || condition.reason == Note::SourceUnread.as_str()
-    });
-
-    let mut messages = candidates
-        .filter_map(|candidate| candidate.message.as_ref())
-        .chain(conditions.map(|condition| &condition.message));
-    messages.any(|message| message.contains(text))
 }

@@ -1,6 +1,9 @@
 //! Joins Helm's record of a release with what Belay knows about its workloads.
 
-use belay_api::AnnotationPrefix;
+use belay_api::{
+    AnnotationPrefix,
+    shell::{ClusterFlags, quote},
+};
 use belay_engine::{
     history,
     image::{ImageRef, Repository},
@@ -27,6 +30,7 @@ pub struct Installation {
     pub(super) chart: Chart,
     pub(super) images: Vec<ContainerImage>,
     pub(super) notes: Vec<String>,
+    pub(super) cluster_flags: ClusterFlags,
 }
 
 /// The image of one container of the release.
@@ -73,11 +77,19 @@ impl Installation {
         containers: Vec<ChartContainer>,
         targets: &[Snapshot],
         prefix: Option<&AnnotationPrefix>,
+        flags: &ClusterFlags,
     ) -> Result<Self, Error> {
         let images =
             containers.into_iter().map(|container| ContainerImage { container, followed: None });
         let name = record.name.clone();
-        let mut installation = Self { name, chart, images: images.collect(), notes: Vec::new() };
+        let doctor = flags.kubectl(format!("release doctor -n {}", quote(&record.namespace)));
+        let mut installation = Self {
+            name,
+            chart,
+            images: images.collect(),
+            notes: Vec::new(),
+            cluster_flags: flags.clone(),
+        };
 
         let helm_release = HelmRelease::Release(Box::new(record));
         for snapshot in targets {
@@ -88,7 +100,7 @@ impl Installation {
             let mut error =
                 Error::other(format!("Belay updates no workload of the Helm release {name}"));
             error.causes = installation.notes;
-            return Err(error.with_hint("kubectl release doctor says what a workload lacks"));
+            return Err(error.with_hint(format!("to see what a workload lacks: {doctor}")));
         }
         Ok(installation)
     }

@@ -1,7 +1,7 @@
 //! Tests the plan on small charts. The test suite renders such charts with the real Helm.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use belay_api::{Release, target::TargetStatus};
+use belay_api::{Release, shell::ClusterFlags, target::TargetStatus};
 use belay_engine::{history, image::ImageRef};
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -65,7 +65,13 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
     let chart =
         json!({ "chart": { "metadata": metadata, "values": values, "templates": templates } });
     let chart = serde_json::from_value(chart).unwrap();
-    Installation { name: "shop".to_owned(), chart, images, notes: Vec::new() }
+    Installation {
+        name: "shop".to_owned(),
+        chart,
+        images,
+        notes: Vec::new(),
+        cluster_flags: ClusterFlags::default(),
+    }
 }
 
 fn update(installation: &Installation, files: &[&str], keys: &str) -> Result<ValuesPlan, Error> {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::shell::quote;
+use belay_api::shell::{ClusterFlags, quote};
 use serde_json::Value;
 
 use super::{
@@ -39,7 +39,7 @@ impl WantedValues {
 
         let notes = installation.notes.iter().map(|note| format!("note: {note}")).collect();
         let mut wanted = Self { values: Vec::new(), notes, is_complete: true };
-        let untouched = wanted.skip_unhealthy(&choices);
+        let untouched = wanted.skip_unhealthy(&choices, &installation.cluster_flags);
         for choice in &choices {
             wanted.add_container(choice, &installation.chart, in_files, &untouched)?;
         }
@@ -52,7 +52,11 @@ impl WantedValues {
 
     /// Warns of each target without a healthy version. Returns the keys that such a target may use,
     /// which must stay as they are.
-    fn skip_unhealthy(&mut self, choices: &[ChosenKeys<'_>]) -> BTreeSet<Key> {
+    fn skip_unhealthy(
+        &mut self,
+        choices: &[ChosenKeys<'_>],
+        flags: &ClusterFlags,
+    ) -> BTreeSet<Key> {
         let mut keys = BTreeSet::new();
         for choice in choices {
             let Some(FollowedImage { target, version: Err(why), .. }) = &choice.image.followed
@@ -64,7 +68,8 @@ impl WantedValues {
             let namespace = quote(&choice.image.container.namespace);
             self.is_complete = false;
             self.notes.push(format!("warning: the keys of {target} are left as they are: {why}"));
-            self.notes.push(format!("hint: kubectl release why {} -n {namespace}", quote(target)));
+            let why = flags.kubectl(format!("release why {} -n {namespace}", quote(target)));
+            self.notes.push(format!("hint: {why}"));
         }
         keys
     }

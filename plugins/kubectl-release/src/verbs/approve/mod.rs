@@ -7,12 +7,12 @@
 mod start;
 
 use belay_api::{
-    Release,
+    NextStep, Release,
     annotations::AnnotationKey,
-    shell::quote,
     target::{CandidateStatus, Gate},
 };
 use belay_engine::{
+    advice::Suggestion,
     approval::{Approved, pinned_images},
     history::{images, label, revision, tag},
     migration::has_succeeded,
@@ -120,7 +120,7 @@ pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, 
     }
 
     print_result(written.first().unwrap_or(first_release), "approved", &args.change, session)?;
-    session.out.print_note(format!("hint: {}", target.watch_command()))?;
+    session.out.print_note(format!("hint: {}", target.command(NextStep::Watch)))?;
     Ok(Exit::Done)
 }
 
@@ -132,7 +132,7 @@ fn sufficient_approval(release: &Release, target: &Target, args: &ApproveArgs) -
 }
 
 fn start_now_command(target: &Target, version: &str) -> String {
-    format!("kubectl release approve {} {} --now", target.command_args(), quote(version))
+    target.version_command(NextStep::ApproveNow, version)
 }
 
 /// Returns the names of a group's members. The list is empty for a target that stands alone.
@@ -168,7 +168,7 @@ fn require_need_for_approval(
     let hint = if has_window {
         format!("to start it outside its window: {}", start_now_command(target, version))
     } else {
-        target.why_command()
+        target.command(NextStep::Why)
     };
     let message = format!("approve {version} for {}: it needs no approval", args.name);
     Err(Error::other(message).with_hint(hint))
@@ -191,8 +191,7 @@ async fn write_approval(
         })
         .await
         .map_err(|error| {
-            let target_args = target.command_args();
-            let command = format!("kubectl release approve {target_args} {}", quote(version));
+            let command = target.version_command(NextStep::Approve, version);
             error.with_hint(format!("to finish it: {command}"))
         })?;
 
@@ -201,7 +200,7 @@ async fn write_approval(
     if pinned_images(&release, &target.prefix) != approval.images {
         let name = &update.member.name;
         let message = format!("approve {version}: its image for {name} has just changed");
-        return Err(Error::other(message).with_hint(target.why_command()));
+        return Err(Error::other(message).with_hint(target.command(NextStep::Why)));
     }
     Ok(release)
 }
@@ -219,14 +218,12 @@ fn only_waiting_candidate(target: &Target) -> Result<&CandidateStatus, Error> {
     let name = &snapshot.name;
     if waiting.is_empty() {
         let message = format!("no version of {name} waits for an approval or a window");
-        return Err(Error::other(message).with_hint(target.why_command()));
+        return Err(Error::other(message).with_hint(target.command(NextStep::Why)));
     }
 
-    let target_args = target.command_args();
     let mut error = Error::usage(format!("{} versions of {name} wait; name one", waiting.len()));
     for candidate in waiting {
-        error = error
-            .with_hint(format!("kubectl release approve {target_args} {}", quote(&candidate.tag)));
+        error = error.with_hint(target.version_command(NextStep::Approve, &candidate.tag));
     }
     Err(error)
 }
@@ -247,11 +244,10 @@ fn find_release_to_approve<'s>(
     member: &'s Snapshot,
     version: &str,
 ) -> Result<&'s Release, Error> {
-    let Snapshot { name, namespace, .. } = member;
+    let name = &member.name;
     let refuse = |why: String| Error::other(format!("approve {version} for {name}: {why}"));
     if let Some(by) = target.rejected_by(member, version) {
-        let undo =
-            format!("kubectl release resume {name} -n {namespace} --allow {}", quote(version));
+        let undo = member.command(Suggestion::for_version(NextStep::Allow, version));
         return Err(refuse(format!("{by} has rejected it")).with_hint(undo));
     }
 
@@ -282,7 +278,7 @@ fn find_release_to_approve<'s>(
     } else {
         "Belay has not stored its Release yet".to_owned()
     };
-    Err(refuse(why).with_hint(format!("kubectl release why {name} -n {namespace}")))
+    Err(refuse(why).with_hint(member.command(NextStep::Why)))
 }
 
 /// Describes what `approve` will do. `starts` says when the update will start.

@@ -14,10 +14,11 @@ use super::{
     Dashboard,
     html::Frame,
     links::{TargetId, encode},
+    words::sentence,
 };
 use crate::{
     Cluster, Console, Error, Exit, Session,
-    cli::{self, Cli, cluster::ClusterArgs},
+    cli::{self, Cli},
     out::Terminal,
     session::Review,
     verbs::{approve, hold, reject, resume, rollback},
@@ -76,6 +77,13 @@ pub(super) struct Action {
     pub(super) verb: ActionVerb,
     pub(super) target: TargetId,
     pub(super) version: Option<String>,
+    /// Whether the form of a rollback lets the person hold updates too.
+    #[serde(default = "yes")]
+    pub(super) offers_hold: bool,
+}
+
+fn yes() -> bool {
+    true
 }
 
 /// A link to the plan of an action.
@@ -94,12 +102,14 @@ pub(super) struct Button {
 impl askama::filters::HtmlSafe for Button {}
 
 /// What the form below a plan sends.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(super) struct Confirmation {
     /// The lines of the plan that the page showed, as JSON.
     plan: String,
     #[serde(default)]
     reason: String,
+    #[serde(default)]
+    hold: bool,
 }
 
 #[derive(Template)]
@@ -108,7 +118,8 @@ pub(super) struct ActionPage {
     frame: Frame,
     action: Action,
     command: String,
-    reason: String,
+    /// What the person has entered.
+    form: Confirmation,
     /// Set while the verb waits for a confirmation.
     plan: Option<ShownPlan>,
     /// Whether the person had confirmed another plan.
@@ -137,7 +148,7 @@ impl ShownPlan {
         let heading = texts.next().unwrap_or_default().to_owned();
         let rows = texts.map(|line| {
             let (label, text) = line.split_once("  ").unwrap_or(("", line));
-            PlanRow { label: label.to_owned(), text: text.trim_start().to_owned() }
+            PlanRow { label: label.to_owned(), text: sentence(text.trim_start()) }
         });
         Self { heading, rows: rows.collect(), json: serde_json::json!(lines).to_string() }
     }
@@ -146,7 +157,7 @@ impl ShownPlan {
 impl Action {
     pub(super) fn button(&self) -> Button {
         let label = match (self.verb, &self.version) {
-            (ActionVerb::Resume, Some(_)) => "Allow again",
+            (ActionVerb::Resume, Some(_)) => "Allow",
             (ActionVerb::Rollback, Some(_)) => "Roll back to this",
             (verb, _) => verb.label(),
         };
@@ -154,7 +165,10 @@ impl Action {
     }
 
     fn href(&self) -> String {
-        let href = format!("action?verb={}&target={}", self.verb.name_in_query(), self.target);
+        let mut href = format!("action?verb={}&target={}", self.verb.name_in_query(), self.target);
+        if self.verb == ActionVerb::Rollback && !self.offers_hold {
+            href.push_str("&offers_hold=false");
+        }
         match &self.version {
             Some(version) => format!("{href}&version={}", encode(version)),
             None => href,
@@ -162,11 +176,15 @@ impl Action {
     }
 
     /// Returns the words after `kubectl release`.
-    fn arguments(&self, reason: &str) -> Vec<String> {
+    fn arguments(&self, form: &Confirmation) -> Vec<String> {
+        let Confirmation { reason, hold, .. } = form;
         let TargetId { namespace, name } = &self.target;
         let mut words = [self.verb.command(), name, "-n", namespace].map(str::to_owned).to_vec();
         if self.verb == ActionVerb::ApproveNow {
             words.push("--now".to_owned());
+        }
+        if self.verb == ActionVerb::Rollback && *hold {
+            words.push("--hold".to_owned());
         }
         if self.verb.takes_reason() && !reason.trim().is_empty() {
             words.push(format!("--reason={reason}"));
@@ -195,8 +213,8 @@ impl Action {
         let agreed_plan =
             confirmation.as_ref().and_then(|form| serde_json::from_str(&form.plan).ok());
         let was_confirmed = confirmation.is_some();
-        let reason = confirmation.map(|form| form.reason).unwrap_or_default();
-        let arguments = self.arguments(&reason);
+        let form = confirmation.unwrap_or_default();
+        let arguments = self.arguments(&form);
 
         let environment = dashboard.environment.clone();
         let (mut out, captured) =
@@ -210,13 +228,14 @@ impl Action {
         let is_agreed = review.is_agreed();
         let plan = if is_agreed { None } else { review.plan.as_deref().map(ShownPlan::new) };
         let output = captured.stdout.text() + &captured.stderr.text();
-        let options = cluster_options(&dashboard.global.cluster);
-        let quoted: Vec<_> = options.iter().chain(&arguments).map(|word| quote(word)).collect();
+        // The flags come first, because the arguments may end with `-- VERSION`.
+        let flags = dashboard.cluster.flags.for_kubectl();
+        let quoted: Vec<_> = arguments.iter().map(|word| quote(word)).collect();
         ActionPage {
             frame: Frame::new(dashboard, format!("{} {}", self.verb.label(), self.target)),
-            command: format!("kubectl release {}", quoted.join(" ")),
+            command: format!("kubectl release{flags} {}", quoted.join(" ")),
             action: self,
-            reason,
+            form,
             has_changed: was_confirmed && plan.is_some(),
             plan,
             is_done: is_agreed && result.is_ok(),
@@ -241,6 +260,11 @@ impl Action {
 }
 
 impl ActionPage {
+    /// Returns the address of the target's page, if the action is done.
+    pub(super) fn next_page(&self) -> Option<String> {
+        self.is_done.then(|| format!("./?target={}", self.action.target))
+    }
+
     /// Returns an error status if the verb has failed, or if a confirmed plan was not carried out.
     pub(super) fn status(&self) -> http::StatusCode {
         if self.error.is_some() || self.has_changed {
@@ -249,17 +273,6 @@ impl ActionPage {
             http::StatusCode::OK
         }
     }
-}
-
-/// Returns the options with which the dashboard chose its cluster. Without them, a pasted command
-/// could reach another one. `--server` is left out, because its URL may hold a password.
-fn cluster_options(args: &ClusterArgs) -> Vec<String> {
-    let options = [
-        args.kubeconfig.as_ref().map(|path| format!("--kubeconfig={}", path.display())),
-        args.context.as_ref().map(|name| format!("--context={name}")),
-        args.cluster.as_ref().map(|name| format!("--cluster={name}")),
-    ];
-    options.into_iter().flatten().collect()
 }
 
 fn parse_verb(arguments: &[String]) -> Result<cli::Verb, Error> {
@@ -307,22 +320,13 @@ mod tests {
         #[case] expected: &str,
     ) {
         let target = TargetId::try_from("shop/cart".to_owned()).unwrap();
-        let action = Action { verb, target, version: version.map(str::to_owned) };
+        let action =
+            Action { verb, target, version: version.map(str::to_owned), offers_hold: false };
+        let form = Confirmation { plan: String::new(), reason: reason.to_owned(), hold: false };
 
-        let arguments = action.arguments(reason);
+        let arguments = action.arguments(&form);
 
         assert_eq!(arguments.join(" "), expected);
         parse_verb(&arguments).unwrap();
-    }
-
-    #[test]
-    fn the_command_to_paste_names_the_dashboards_kubeconfig_and_context() {
-        let args = ClusterArgs {
-            kubeconfig: Some("staging.yaml".into()),
-            context: Some("eu".to_owned()),
-            ..ClusterArgs::default()
-        };
-
-        assert_eq!(cluster_options(&args), ["--kubeconfig=staging.yaml", "--context=eu"]);
     }
 }

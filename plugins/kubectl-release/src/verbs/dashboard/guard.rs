@@ -15,8 +15,6 @@ use http::{
 use crate::Error;
 
 const HOST_NAMES: [&str; 2] = ["127.0.0.1", "localhost"];
-/// The default port of HTTP, which browsers leave out of `Host`.
-const HTTP_PORT: u16 = 80;
 
 pub(super) struct RequestGuard {
     port: u16,
@@ -25,7 +23,7 @@ pub(super) struct RequestGuard {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Refusal {
-    #[error("The dashboard answers only at 127.0.0.1 or localhost, on the port that it printed.")]
+    #[error("The dashboard answers only at 127.0.0.1 or localhost.")]
     Host,
     #[error("The dashboard accepts this request only from its own page.")]
     Origin,
@@ -54,13 +52,16 @@ impl RequestGuard {
         headers: &HeaderMap,
     ) -> Result<(), Refusal> {
         let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-        if !self.is_own_host(host) {
+        if !is_own_host(host) {
             return Err(Refusal::Host);
         }
 
         // A browser sends no origin when it follows a link, and always sends one with a form.
         let is_own_origin = match headers.get(ORIGIN) {
-            Some(origin) => *origin == format!("http://{host}"),
+            // A forwarded port may add TLS.
+            Some(origin) => {
+                ["http", "https"].iter().any(|scheme| *origin == format!("{scheme}://{host}"))
+            }
             None => method == Method::GET || method == Method::HEAD,
         };
         if !is_own_origin {
@@ -75,19 +76,20 @@ impl RequestGuard {
         Ok(())
     }
 
-    fn is_own_host(&self, host: &str) -> bool {
-        match host.split_once(':') {
-            Some((name, port)) => HOST_NAMES.contains(&name) && port.parse() == Ok(self.port),
-            None => HOST_NAMES.contains(&host) && self.port == HTTP_PORT,
-        }
-    }
-
     /// Compares every byte, so that the time of an answer does not tell how many were right.
     fn is_token(&self, given: &str) -> bool {
         let pairs = given.bytes().zip(self.token.bytes());
         let difference =
             pairs.fold(0, |difference, (given, expected)| difference | (given ^ expected));
         given.len() == self.token.len() && difference == 0
+    }
+}
+
+/// The port may be any, because it can be forwarded under another number.
+fn is_own_host(host: &str) -> bool {
+    match host.split_once(':') {
+        Some((name, port)) => HOST_NAMES.contains(&name) && port.parse::<u16>().is_ok(),
+        None => HOST_NAMES.contains(&host),
     }
 }
 
@@ -108,8 +110,9 @@ mod tests {
     #[case::start_of_token("GET /f0/", OWN, None, Err(Refusal::Token))]
     #[case::longer_token("GET /f00d0/", OWN, None, Err(Refusal::Token))]
     #[case::other_name("GET /f00d/", "localhost.example:4100", None, Err(Refusal::Host))]
-    #[case::other_port("GET /f00d/", "127.0.0.1:4101", None, Err(Refusal::Host))]
-    #[case::no_port("GET /f00d/", "127.0.0.1", None, Err(Refusal::Host))]
+    #[case::forwarded("GET /f00d/", "127.0.0.1:4101", None, Ok(()))]
+    #[case::with_tls("POST /f00d/action", "localhost", Some("https://localhost"), Ok(()))]
+    #[case::no_port("GET /f00d/", "localhost:a.example", None, Err(Refusal::Host))]
     #[case::no_host("GET /f00d/", "", None, Err(Refusal::Host))]
     #[case::no_origin("POST /f00d/action", OWN, None, Err(Refusal::Origin))]
     #[case::hidden_origin("POST /f00d/action", OWN, Some("null"), Err(Refusal::Origin))]

@@ -59,11 +59,6 @@ pub(super) fn icon_of(paint: Paint) -> Icon {
     }
 }
 
-/// Cuts off the command at the end of the operator's message, where the page has a button for it.
-pub(super) fn without_command(message: &str) -> &str {
-    message.split_once("; run: ").map_or(message, |(text, _)| text)
-}
-
 /// A point in time, as the page shows it.
 #[derive(Template)]
 #[template(

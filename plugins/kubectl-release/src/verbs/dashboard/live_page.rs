@@ -19,6 +19,7 @@ use super::{
     html::{Moment, render},
     links::TargetId,
     overview::{Overview, OverviewData},
+    permissions::Permissions,
     target_page::TargetPage,
 };
 use crate::{
@@ -50,6 +51,8 @@ pub(super) struct LivePage {
     confirmed_at: Timestamp,
     /// Why the last read failed.
     failure: Option<Error>,
+    /// What the person may do to the target. It is read once.
+    permissions: Option<Permissions>,
 }
 
 /// The part of a page that events replace.
@@ -75,7 +78,8 @@ pub(super) struct PageClosed;
 impl LivePage {
     pub(super) async fn open(dashboard: Arc<Dashboard>, target: Option<TargetId>) -> Self {
         let confirmed_at = Timestamp::now();
-        let mut page = Self { dashboard, target, data: None, confirmed_at, failure: None };
+        let mut page =
+            Self { dashboard, target, data: None, confirmed_at, failure: None, permissions: None };
         page.read().await;
         page
     }
@@ -95,8 +99,9 @@ impl LivePage {
             }
             Some(PageData::Target(snapshot)) => {
                 // After a failed read the page shows old data, so it offers no buttons.
-                let can_act = !self.dashboard.args.read_only && self.failure.is_none();
-                content.target = Some(TargetPage::new(snapshot, can_act, &options));
+                let permissions = if self.failure.is_none() { self.permissions } else { None };
+                content.target =
+                    Some(TargetPage::new(snapshot, permissions.unwrap_or_default(), &options));
             }
             None => {}
         }
@@ -166,6 +171,13 @@ impl LivePage {
 
         match read {
             Ok(data) => {
+                if let PageData::Target(snapshot) = &data
+                    && self.permissions.is_none()
+                    && !self.dashboard.args.read_only
+                {
+                    self.permissions =
+                        Some(Permissions::read(&self.dashboard.cluster, snapshot).await);
+                }
                 self.data = Some(data);
                 self.confirmed_at = started;
                 self.failure = None;

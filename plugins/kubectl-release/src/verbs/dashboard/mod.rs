@@ -1,8 +1,8 @@
 //! `dashboard`: a web page on this machine that shows the targets and acts on them.
 //!
 //! The server renders all HTML. `live_page` reads the cluster for a page and keeps it current.
-//! `overview` and `target` turn what was read into the values of the templates. `action` runs the
-//! other verbs. `guard` decides who may ask at all.
+//! `overview` and `target_page` turn what was read into the values of the templates. `action` runs
+//! the other verbs. `guard` decides who may ask at all.
 
 mod action;
 pub mod args;
@@ -11,8 +11,10 @@ mod html;
 mod links;
 mod live_page;
 mod overview;
+mod permissions;
 mod server;
 mod target_page;
+mod words;
 
 use std::{io, net::Ipv4Addr, sync::Arc};
 

@@ -1,23 +1,33 @@
 //! The list of all targets, in sections by how much they need a person.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
-use belay_api::{Release, reasons::TargetReadyReason, target::Gate};
+use belay_api::{
+    Release,
+    reasons::TargetReadyReason,
+    target::{Gate, UpdateStep},
+};
+use futures::future::join_all;
 use kube::ResourceExt as _;
 
 use super::{
     Dashboard,
-    html::{Moment, icon_of, tone, without_command},
+    html::{Moment, icon_of, tone},
     links::TargetId,
+    words,
 };
 use crate::{
     Error,
-    facts::{history::HistoryEntry, obstacle::is_block, summary::TargetSummary},
+    facts::{
+        history::HistoryEntry, obstacle::is_block, serving::serving_versions,
+        summary::TargetSummary,
+    },
     print::Icon,
     read::{
-        Fact,
+        Fact, NamespacedName, SnapshotParts,
         fleet::{Depth, Fleet, ListedTarget},
         lease::Outage,
-        snapshot::explain_not_installed,
     },
     verbs::{
         display::DisplayOptions,
@@ -25,11 +35,16 @@ use crate::{
     },
 };
 
+/// For how many targets the list reads the pods. A release of a whole fleet must not slow it down.
+const MAX_POD_READS: usize = 20;
+
 /// What the list is made from.
 pub(super) struct OverviewData {
     pub(super) fleet: Fleet,
     /// The active Release of each target that a pipeline deploys.
     pipelines: Fact<Vec<Release>>,
+    /// The versions that serve, for the targets whose workload may name another one.
+    serving: BTreeMap<NamespacedName, Vec<String>>,
     has_all_namespaces: bool,
 }
 
@@ -45,7 +60,7 @@ impl OverviewData {
             cluster.read_fleet(scope, selector, Depth::Target, prefix),
             cluster.list_active_pipeline_releases(scope, &pipeline_prefix),
         );
-        let mut fleet = fleet.map_err(explain_not_installed)?;
+        let mut fleet = fleet.map_err(|error| cluster.explain_not_installed(error))?;
 
         // Read only the workloads that a row needs. They are far larger than ReleaseTargets, and
         // every change reads the list again.
@@ -55,8 +70,41 @@ impl OverviewData {
         fleet.targets.append(&mut with_workload);
 
         cluster.check_operators(&mut fleet).await;
-        Ok(Self { fleet, pipelines: pipelines.into(), has_all_namespaces: scope.is_none() })
+        let serving = read_serving(dashboard, &fleet).await;
+        Ok(Self {
+            fleet,
+            serving,
+            pipelines: pipelines.into(),
+            has_all_namespaces: scope.is_none(),
+        })
     }
+}
+
+/// Whether the version in the workload may not be the one that serves.
+fn is_unsettled(summary: &TargetSummary) -> bool {
+    let stall = summary.stalled.as_ref().and_then(|stalled| stalled.reason);
+    summary.progressing.is_some()
+        || summary.reason == Some(TargetReadyReason::Failed)
+        || stall.is_some_and(|stall| stall.step() >= UpdateStep::Rollout)
+}
+
+async fn read_serving(
+    dashboard: &Dashboard,
+    fleet: &Fleet,
+) -> BTreeMap<NamespacedName, Vec<String>> {
+    let unsettled = fleet.targets.iter().filter(|listed| is_unsettled(&fleet.summary(listed)));
+    let names = unsettled
+        .take(MAX_POD_READS)
+        .map(|listed| NamespacedName::from_object(&listed.target.value));
+
+    let parts = SnapshotParts { replica_sets: true, pods: true, ..SnapshotParts::default() };
+    let reads = Vec::from_iter(names).into_iter().map(|target| async move {
+        let snapshot =
+            dashboard.cluster.read_snapshot(&target.namespace, &target.name, parts).await;
+        let prefix = snapshot.prefix(dashboard.global.annotation_prefix.as_ref());
+        Some((target, serving_versions(&snapshot, &prefix)?))
+    });
+    join_all(reads).await.into_iter().flatten().collect()
 }
 
 /// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
@@ -127,9 +175,9 @@ struct TargetRow {
 
 impl Overview {
     pub(super) fn new(data: &OverviewData, options: &DisplayOptions) -> Self {
-        let OverviewData { fleet, pipelines, has_all_namespaces } = data;
+        let OverviewData { fleet, pipelines, has_all_namespaces, .. } = data;
         let workload_rows =
-            fleet.targets.iter().map(|listed| TargetRow::new(fleet, listed, options));
+            fleet.targets.iter().map(|listed| TargetRow::new(data, listed, options));
         let pipeline_rows = pipelines
             .items()
             .iter()
@@ -174,8 +222,10 @@ fn workload_read_error(listed: &ListedTarget) -> Option<&str> {
 }
 
 impl TargetRow {
-    fn new(fleet: &Fleet, listed: &ListedTarget, options: &DisplayOptions) -> Self {
-        let summary = fleet.summary(listed);
+    fn new(data: &OverviewData, listed: &ListedTarget, options: &DisplayOptions) -> Self {
+        let summary = data.fleet.summary(listed);
+        let status = listed.status();
+        let target = &listed.target.value;
         let problem = backlog::describe_problem(listed, &summary);
         let newer = backlog::newer_versions(listed, options);
         // A blocked version asks nothing of a person. Either somebody wanted the block, or the
@@ -198,41 +248,54 @@ impl TargetRow {
         let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
         let message = match (problem, actionable.or(waiting.as_ref())) {
             // The target's own problem comes first.
-            (Some(problem), newer) if newer.is_none() || !is_rolled_back => problem,
+            (Some(problem), newer) if newer.is_none() || !is_rolled_back => {
+                if backlog::has_bad_state(&summary) {
+                    words::describe_state(&summary)
+                } else {
+                    problem
+                }
+            }
             // Otherwise the row explains the newer version, or else the target's state.
             (_, Some(NewerVersion { gate: Gate::Approval, tag, .. })) => {
                 format!("{tag} waits for an approval")
             }
-            (_, Some(version)) => without_command(&version.message).to_owned(),
+            (_, Some(NewerVersion { gate, tag, .. })) => {
+                let why = status.map(|status| words::why_it_waits(status, tag, options.now));
+                format!("{tag} {}: {}", words::describe_gate(Some(*gate)), why.unwrap_or_default())
+            }
             (_, None) if urgency == Urgency::UpToDate => String::new(),
-            (_, None) => summary.sentence(),
+            (_, None) => words::describe_state(&summary),
         };
 
-        let status = listed.status();
         let current = status.and_then(|status| status.current.clone()).unwrap_or_default();
-        let version = current.tag.or(current.image).unwrap_or_default();
+        let version = match data.serving.get(&NamespacedName::from_object(target)) {
+            Some(serving) => words::list_versions(serving),
+            None if is_unsettled(&summary)
+                && status.is_some_and(|status| status.wanted.is_some()) =>
+            {
+                String::new()
+            }
+            None => current.tag.or(current.image).unwrap_or_default(),
+        };
         let next = match waiting {
             Some(waiting) if is_block(waiting.gate) => None,
             Some(waiting) => Some(waiting.tag),
             None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
         };
 
-        // A target stays Ready while a newer version waits for a person. That word would look wrong
-        // in the section of targets that need one.
-        let is_waiting = actionable.is_some() && summary.is_ready();
-        let target = &listed.target.value;
+        let (icon, state) = words::state(&summary, status);
         Self {
             urgency,
             target: TargetId {
                 namespace: target.namespace().unwrap_or_default(),
                 name: target.name_any(),
             },
-            icon: if is_waiting { Icon::Warn } else { summary.icon() },
+            icon,
             next: next.filter(|next| *next != version),
             version,
-            message,
+            message: words::sentence(&message),
             since: summary.since.map(|since| Moment::new(since, options)),
-            state: if is_waiting { "Waiting".to_owned() } else { summary.reason_text },
+            state,
         }
     }
 
@@ -309,7 +372,14 @@ mod tests {
         #[case] gate: Option<&str>,
         #[case] expected: Urgency,
     ) {
-        let row = TargetRow::new(&Fleet::default(), &member(state, gate), &options());
+        let data = OverviewData {
+            fleet: Fleet::default(),
+            pipelines: Fact::Known(Vec::new()),
+            serving: BTreeMap::new(),
+            has_all_namespaces: false,
+        };
+
+        let row = TargetRow::new(&data, &member(state, gate), &options());
 
         assert_eq!(row.urgency, expected);
     }

@@ -163,7 +163,10 @@ async fn run_action(
     let runtime = Handle::current();
     let task = spawn_blocking(move || runtime.block_on(action.run(&dashboard, confirmation)));
     match task.await {
-        Ok(page) => respond(page.status(), render(&page)),
+        Ok(page) => match page.next_page() {
+            Some(address) => Redirect::to(&address).into_response(),
+            None => respond(page.status(), render(&page)),
+        },
         Err(error) => internal_error(&Error::other(format!("run the action: {error}"))),
     }
 }

@@ -3,29 +3,26 @@
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, GROUP, Release, ReleaseTarget, Rollback, VERSION,
     crd::{SCHEMA_VERSION, schema_version_in},
+    shell::ClusterFlags,
 };
 use futures::future::join_all;
-use k8s_openapi::{
-    api::authorization::v1::{
-        ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
-    },
-    apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
-};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
-    Api, Resource as _, ResourceExt as _,
-    api::{ApiResource, ListParams, PostParams},
+    Api, ResourceExt as _,
+    api::{ApiResource, ListParams},
 };
 
 use super::{NO_OBJECT, notifications};
 use crate::{
-    Cluster, Error,
+    Cluster,
     facts::{
         doctor::{Check, Finding, Level},
-        setup::INSTALL_COMMAND,
+        setup::install_command,
         version::{Build, Skew, skew},
     },
     read::{
         Fact, UnknownReason,
+        access::Access,
         api::{api_resource, resource_name},
         slim::Deployment,
     },
@@ -68,7 +65,7 @@ pub(super) async fn check(
 
     let mut findings = vec![served];
     findings.extend(schema);
-    findings.extend(check_operator_deployments(&operators));
+    findings.extend(check_operator_deployments(&operators, &cluster.flags));
     for operator in operators.items() {
         if let Some(build) = read_operator_build(cluster, operator).await {
             findings.extend(check_skew(&build));
@@ -104,7 +101,7 @@ async fn check_served(cluster: &Cluster) -> Finding {
     if !missing.is_empty() {
         let message = format!("not served in {VERSION}: {}", missing.join(", "));
         return Finding::new(Check::Served, Level::Error, NO_OBJECT, message)
-            .with_fix(INSTALL_COMMAND);
+            .with_fix(install_command(&cluster.flags));
     }
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));
@@ -145,10 +142,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
     match read_error {
         // The check for served kinds has already reported these.
         Some(UnknownReason::Failed(_) | UnknownReason::NotServed(_)) => None,
-        Some(why) => {
-            let message = format!("schemas of the CRDs: unknown: {}", why.describe());
-            Some(warning(Check::Schema, message))
-        }
+        Some(why) => Some(Finding::unread(Check::Schema, "schemas of the CRDs", &why)),
         None => {
             let message = format!("schemas of the CRDs in version {SCHEMA_VERSION}");
             Some(Finding::new(Check::Schema, Level::Ok, NO_OBJECT, message))
@@ -156,23 +150,26 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
     }
 }
 
-fn check_operator_deployments(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
+fn check_operator_deployments(
+    operators: &Fact<Vec<Deployment>>,
+    flags: &ClusterFlags,
+) -> Vec<Finding> {
     match operators {
         Fact::Known(deployments) if deployments.is_empty() => {
             let finding = warning(Check::Operator, "no Deployment of the operator was found");
-            vec![
-                finding
-                    .with_fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay"),
-            ]
+            let search = flags.kubectl("get deploy -A -l app.kubernetes.io/name=belay");
+            vec![finding.with_fix(format!("look for it: {search}"))]
         }
-        Fact::Known(deployments) => deployments.iter().map(check_readiness).collect(),
+        Fact::Known(deployments) => {
+            deployments.iter().map(|operator| check_readiness(operator, flags)).collect()
+        }
         Fact::Unknown(why) => {
-            vec![warning(Check::Operator, format!("operator: unknown: {}", why.describe()))]
+            vec![Finding::unread(Check::Operator, "the operator's Deployment", why)]
         }
     }
 }
 
-fn check_readiness(operator: &Deployment) -> Finding {
+fn check_readiness(operator: &Deployment, flags: &ClusterFlags) -> Finding {
     let namespace = operator.namespace().unwrap_or_default();
     let name = operator.name_any();
     let wanted = operator.spec.replicas.unwrap_or(1);
@@ -183,11 +180,11 @@ fn check_readiness(operator: &Deployment) -> Finding {
     }
 
     let fix = if wanted == 0 {
-        format!("kubectl scale deploy/{name} -n {namespace} --replicas=1")
+        format!("scale deploy/{name} -n {namespace} --replicas=1")
     } else {
-        format!("kubectl logs deploy/{name} -n {namespace}")
+        format!("logs deploy/{name} -n {namespace}")
     };
-    Finding::new(Check::Operator, Level::Error, NO_OBJECT, message).with_fix(fix)
+    Finding::new(Check::Operator, Level::Error, NO_OBJECT, message).with_fix(flags.kubectl(fix))
 }
 
 /// Checks that the plugin and the operator are the same build.
@@ -226,7 +223,9 @@ const PERMISSIONS: [Permission; 9] = [
 
 /// Checks the user's permissions in one namespace, or in all.
 async fn check_permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
-    let reviews = PERMISSIONS.iter().map(|permission| is_allowed(cluster, permission, namespace));
+    let reviews = PERMISSIONS.iter().map(|&Permission { verb, group, resource, .. }| {
+        cluster.is_allowed(Access { verb, group, resource, namespace, name: None })
+    });
     let answers = join_all(reviews).await;
 
     let mut denied = Vec::new();
@@ -266,28 +265,4 @@ async fn check_permissions(cluster: &Cluster, namespace: Option<&str>) -> Findin
         NO_OBJECT,
         format!("you may run every command ({scope})"),
     )
-}
-
-async fn is_allowed(
-    cluster: &Cluster,
-    permission: &Permission,
-    namespace: Option<&str>,
-) -> Result<bool, Error> {
-    let attributes = ResourceAttributes {
-        verb: Some(permission.verb.to_owned()),
-        group: Some(permission.group.to_owned()),
-        resource: Some(permission.resource.to_owned()),
-        namespace: namespace.map(ToOwned::to_owned),
-        ..ResourceAttributes::default()
-    };
-    let spec = SelfSubjectAccessReviewSpec {
-        resource_attributes: Some(attributes),
-        ..SelfSubjectAccessReviewSpec::default()
-    };
-    let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
-
-    let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
-    let attempt = format!("create {}", SelfSubjectAccessReview::plural(&()));
-    let review = cluster.request(&attempt, api.create(&PostParams::default(), &review)).await?;
-    Ok(review.status.is_some_and(|status| status.allowed))
 }

@@ -91,6 +91,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
 fn format_heading(cluster: &Cluster, installation: &InstallationReport) -> String {
     let operator = match installation.operators.items().first().and_then(operator_version) {
         Some(version) => format!("operator v{version}"),
+        None if installation.operators.value().is_none() => "operator version unknown".to_owned(),
         None => "operator not found".to_owned(),
     };
     let server = installation.server_version.value().map_or("version unknown", String::as_str);

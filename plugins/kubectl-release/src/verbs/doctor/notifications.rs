@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 
 use super::NO_OBJECT;
 use crate::{
-    Cluster,
+    Cluster, ErrorClass,
     facts::{
         doctor::{Check, Finding, Level},
         setup::OperatorDeployment,
@@ -47,6 +47,9 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
                 Some(flaw) => (Level::Error, format!("{flaw}, so nothing is sent")),
                 None => (Level::Ok, "has a valid url and key".to_owned()),
             },
+            Err(error) if error.class == ErrorClass::Forbidden => {
+                (Level::Note, "is not checked, because you lack the permission".to_owned())
+            }
             Err(error) => (Level::Warning, format!("is unknown: {}", error.message)),
         };
 

@@ -81,13 +81,14 @@ impl<'a> HelmReleaseChecker<'a> {
         // The records are sorted newest first. `helm uninstall --keep-history` leaves them behind.
         let Some(newest) = records.first().filter(|record| record.status != "uninstalled") else {
             let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
-            let hint = format!("helm list -n {}", quote(namespace));
+            let hint = self.cluster.flags.helm(format!("list -n {}", quote(namespace)));
             return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
         };
 
         let ParsedManifest { objects, errors } = chart::parse_manifest(&newest.manifest);
         let previous = records.get(1);
-        let upgrade = Upgrade::new(newest, previous, self.prefix, reported_uids);
+        let upgrade =
+            Upgrade::new(newest, previous, self.prefix, reported_uids, self.cluster.flags.clone());
         let installed = self
             .cluster
             .read_installed_objects(

@@ -185,9 +185,9 @@ async fn find_unsupported_or_misplaced(
     workloads.extend(cluster.find_misplaced(namespace, any_name, prefix).await);
 
     let mut findings: Vec<_> = workloads.into_iter().map(unsupported_finding).collect();
-    if let Some(error) = errors.first() {
-        let message = format!("annotated workloads of other kinds: unknown: {}", error.message);
-        findings.push(Finding::new(Check::Unfollowed, Level::Warning, NO_OBJECT, message));
+    if let Some(error) = errors.into_iter().next() {
+        let what = "annotated workloads of other kinds";
+        findings.push(Finding::unread(Check::Unfollowed, what, &error.into()));
     }
     findings
 }
@@ -211,9 +211,8 @@ async fn find_deployments_without_target(
     let deployments = match cluster.list(&kind, namespace, &ListParams::default()).await {
         Ok(deployments) => deployments,
         Err(error) => {
-            let message =
-                format!("Deployments without a ReleaseTarget: unknown: {}", error.message);
-            return vec![Finding::new(Check::Unfollowed, Level::Warning, NO_OBJECT, message)];
+            let what = "Deployments without a ReleaseTarget";
+            return vec![Finding::unread(Check::Unfollowed, what, &error.into())];
         }
     };
 

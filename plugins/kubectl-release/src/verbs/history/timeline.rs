@@ -24,7 +24,6 @@ use crate::{
         Object,
         api::api_resource,
         fleet::{Depth, prefix_of},
-        snapshot::explain_not_installed,
     },
     verbs::display::{DisplayOptions, note_unparsed, skipped_namespace_columns},
 };
@@ -43,7 +42,7 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         list_and_parse::<Rollback>(&cluster, scope),
     );
 
-    let fleet = fleet.map_err(explain_not_installed)?;
+    let fleet = fleet.map_err(|error| cluster.explain_not_installed(error))?;
     let releases = releases?;
     let rollbacks = rollbacks?;
     let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;

@@ -2,7 +2,7 @@
 
 mod patch;
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{NextStep, annotations::AnnotationKey};
 use belay_engine::{annotations::is_helm, history::has_ended};
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
@@ -197,7 +197,7 @@ async fn leave_target(
 
     let message = format!("{} was changed by others each time", target.live.resource);
     Err(Error::new(ErrorClass::Conflict, message)
-        .with_hint(format!("try again: kubectl release leave {}", target.command_args())))
+        .with_hint(format!("try again: {}", target.command(NextStep::Leave))))
 }
 
 /// Whether a patch may have failed because the workload has changed. A stale resourceVersion gives

@@ -6,10 +6,7 @@
 //! drop every other field that Helm owns.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{
-    annotations::{COPIES_LEFT, OWN_ANNOTATIONS},
-    observed::Undo,
-};
+use belay_engine::annotations::{COPIES_LEFT, OWN_ANNOTATIONS, is_interactive_tool};
 use json_patch::{
     AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
 };
@@ -58,7 +55,7 @@ pub(super) fn build_patch(
     for (index, entry) in entries.iter().enumerate() {
         if entry.time.is_some()
             && entry.operation.as_deref() == Some("Update")
-            && entry.manager.as_deref().is_some_and(Undo::is_made_by)
+            && entry.manager.as_deref().is_some_and(is_interactive_tool)
         {
             steps.push(remove_step(&["managedFields", &index.to_string(), "time"]));
         }

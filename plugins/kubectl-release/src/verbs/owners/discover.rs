@@ -56,7 +56,7 @@ pub async fn discover(cluster: &Cluster, resource_type: &str) -> Result<ServedKi
             ErrorClass::NotFound,
             format!("the server does not have a resource type \"{resource_type}\""),
         )
-        .with_hint("kubectl api-resources lists them")
+        .with_hint(cluster.flags.kubectl("api-resources"))
     })
 }
 

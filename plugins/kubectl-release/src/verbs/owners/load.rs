@@ -88,7 +88,7 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     let (given_kind, name) = match words {
         [] => {
             return Err(Error::usage("name an object: NAME, KIND/NAME, or a file with -f")
-                .with_hint("kubectl release owners web --path image"));
+                .with_hint("for example: web --path image"));
         }
         [argument] => match argument.split_once('/') {
             Some((kind, name)) => (Some(kind), name),
@@ -121,7 +121,7 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
         let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
         return Err(match given_kind {
             Some(_) => error,
-            None => error.with_hint("for another kind: kubectl release owners KIND/NAME"),
+            None => error.with_hint("name an object of another kind as KIND/NAME"),
         });
     };
 

@@ -67,8 +67,9 @@ pub(super) async fn create(
             Err(error) => return Err(error),
         }
     }
-    Err(Error::other(format!("every name for a Rollback to {} is taken", plan.to))
-        .with_hint("delete Rollbacks that have ended: kubectl get rollbacks"))
+    Err(Error::other(format!("every name for a Rollback to {} is taken", plan.to)).with_hint(
+        format!("delete Rollbacks that have ended: {}", target.cluster.kubectl("get rollbacks")),
+    ))
 }
 
 /// Returns the Rollback called `name`, if it is in progress and goes to the same Release.

@@ -3,7 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use belay_api::{
-    Rollback,
+    NextStep, Rollback,
     conditions::{RollbackCondition, find},
     reasons::SucceededReason,
     rollback::RollbackStatus,
@@ -33,7 +33,7 @@ pub(super) async fn follow(
 
     let message = format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs());
     Err(Error::new(ErrorClass::Timeout, message)
-        .with_hint(format!("it goes on: {}", target.watch_command())))
+        .with_hint(format!("it goes on: {}", target.command(NextStep::Watch))))
 }
 
 async fn watch(

@@ -3,14 +3,15 @@
 pub mod args;
 mod create;
 mod follow;
+mod lines;
 
-use belay_api::{NamedValue as _, annotations::AnnotationKey, rollback::Driver, shell::quote};
+use belay_api::{NamedValue as _, NextStep, rollback::Driver, shell::quote};
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::StartedRollback};
 use super::{
     change::{dry_run_suffix, handle_target_result, print_result, warn_of_outages},
-    plan::{Prompt, confirm_plan, label, row},
+    plan::{Prompt, confirm_plan, row},
     target::{Target, TargetRef},
 };
 use crate::{
@@ -18,14 +19,13 @@ use crate::{
     cli::change::DryRun,
     facts::{
         explanation::Explanation,
-        live::describe_version,
         pipeline,
         plan::{
             Destination, RollbackMethod, RollbackPreview, RollbackPreviewError, RollbackRequest,
             members_on_same_version, plan_rollback,
         },
     },
-    print::{Line, Paint, object},
+    print::object,
     read::SnapshotParts,
 };
 
@@ -54,9 +54,8 @@ async fn select_targets(
         + usize::from(args.selector.is_some());
     match ways_to_select {
         0 => {
-            return Err(Error::usage("name a target").with_hint(
-                "kubectl release status lists them; --all or -l with --yes for several",
-            ));
+            return Err(Error::usage("name a target")
+                .with_hint("the verb status lists them; --all or -l with --yes for several"));
         }
         1 => {}
         _ => return Err(Error::usage("names, --all and -l exclude each other")),
@@ -156,7 +155,7 @@ async fn roll_back(
                 .with_hint(
                     "to run a version that never ran, hold updates and use `kubectl set image`",
                 )
-                .with_hint(format!("kubectl release hold {}", target.command_args())));
+                .with_hint(target.command(NextStep::Hold)));
         }
         Err(error) => return Err(plan_error(target.to_ref(), error)),
     };
@@ -179,11 +178,17 @@ async fn carry_out(
     }
 
     let prompt = Prompt::unless(args.yes, REFUSAL);
-    if !confirm_plan(plan_lines(target, plan), prompt, &args.change, session)? {
+    let lines = if session.review.is_some() {
+        lines::for_page(target, plan)
+    } else {
+        lines::for_terminal(target, plan)
+    };
+    if !confirm_plan(lines, prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
-    let started = create::create(target.to_ref(), plan, args, session).await?;
+    let started = create::create(target.to_ref(), plan, args, session).await;
+    let started = started.map_err(|error| add_alternative(error, target, plan))?;
     members_going_back
         .extend(members_on_same_version(&target.snapshot).map(|member| member.name.clone()));
     print_started(&started, args, session)?;
@@ -191,16 +196,26 @@ async fn carry_out(
     if args.hold {
         hold_at(target, &plan.to_tag, args, session).await.map_err(|error| {
             error.with_hint(format!(
-                "the Rollback was created; hold it with: kubectl release hold {} {}",
-                target.command_args(),
-                quote(&plan.to_tag)
+                "the Rollback was created; hold it with: {}",
+                target.command(NextStep::Hold)
             ))
         })?;
     }
-    wait_or_print_hint(target.to_ref(), &started, &target.watch_command(), args, session).await
+    wait_or_print_hint(target.to_ref(), &started, &target.command(NextStep::Watch), args, session)
+        .await
 }
 
-/// Returns the command with which users can roll back by hand while no operator runs.
+/// Tells somebody who may not create a Rollback how to go back with kubectl alone. `rollout undo`
+/// would not do, because the previous revision may have the same image.
+fn add_alternative(error: Error, target: &Target, plan: &RollbackPreview) -> Error {
+    if !error.has_reason("Forbidden") {
+        return error;
+    }
+    let command = set_image_command(target, plan);
+    error.with_hint(format!("if you may edit the workload, go back by hand: {command}"))
+}
+
+/// Returns the command with which users can roll back by hand.
 fn set_image_command(target: &Target, plan: &RollbackPreview) -> String {
     let images = plan.changes.iter().map(|change| {
         // Belay names an init container `init:NAME`, but kubectl knows only its plain name.
@@ -208,7 +223,11 @@ fn set_image_command(target: &Target, plan: &RollbackPreview) -> String {
         quote(&format!("{container}={}", change.to)).into_owned()
     });
     let images = images.collect::<Vec<_>>().join(" ");
-    format!("kubectl set image {} {images} -n {}", target.live.resource, target.snapshot.namespace)
+    let namespace = &target.snapshot.namespace;
+    target
+        .cluster
+        .flags
+        .kubectl(format!("set image {} {images} -n {namespace}", target.live.resource))
 }
 
 /// Rolls back a target that a pipeline deploys. The driver defaults to that of its policy.
@@ -271,7 +290,7 @@ async fn roll_back_pipeline(
 
     let started = create::create(target, &plan, &args, session).await?;
     print_started(&started, &args, session)?;
-    let status_command = format!("kubectl release status {}", target.command_args());
+    let status_command = target.command(NextStep::Status);
     wait_or_print_hint(target, &started, &status_command, &args, session).await
 }
 
@@ -325,48 +344,6 @@ fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
             target.suggested_commands(explanation).into_iter().fold(error, Error::with_hint)
         }
     }
-}
-
-/// Formats the plan for the confirmation prompt. Each text starts with two spaces, because the
-/// label `container NAME` can fill the whole column of labels.
-fn plan_lines(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
-    let mut lines = vec![target.heading("Roll back"), Line::new()];
-    let source = target.live.source(&target.prefix);
-    for (index, change) in plan.changes.iter().enumerate() {
-        // The Releases are the same for all containers, so only the first line names them.
-        let releases = match index {
-            0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.destination_summary),
-            _ => String::new(),
-        };
-        let line = label(&format!("container {}", change.container))
-            .with(Paint::Warn, format!("  {}", describe_version(&change.from, source.as_ref())))
-            .plain("  →  ")
-            .with(Paint::Good, describe_version(&change.to, source.as_ref()))
-            .plain(releases);
-        lines.push(line);
-    }
-
-    if let Some(digest) = &plan.digest_change {
-        lines.push(row("digest", format!("  {}  →  {}", digest.from, digest.to)));
-    }
-    if let Some(others) = target.describe_other_members() {
-        let tag = &plan.from_tag;
-        lines.push(row("also", format!("  rolls back {others}, if they run {tag}")));
-    }
-    if target.annotation(AnnotationKey::Before).is_some() {
-        lines.push(row("migration", "  is neither run nor undone"));
-    }
-    lines.push(row("only image", "  chart values and configuration stay as they are"));
-    lines.push(row("next", format!("  {}", plan.next_update)));
-    lines.push(row("ownership", format!("  {}", plan.ownership)));
-    for line in &plan.helm_forecast {
-        lines.push(row("helm", format!("  {line}")));
-    }
-    if let Some(other) = &plan.waits_for {
-        lines.push(row("waits for", format!("  {}, which {} began", other.name, other.started_by)));
-    }
-    lines.push(Line::new());
-    lines
 }
 
 fn print_started(

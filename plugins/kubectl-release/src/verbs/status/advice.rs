@@ -1,13 +1,16 @@
 //! The lines of `status` that present the diagnosis: the cause, the next steps, and notes.
 
-use belay_api::target::{Gate, UpdateStep};
-use belay_engine::advice::{in_namespace, plugin_verb};
+use belay_api::{
+    NextStep,
+    target::{Gate, UpdateStep},
+};
 
 use super::view::TargetView;
 use crate::{
     facts::{
+        age,
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
-        obstacle::{outside_range, versions_at_gates},
+        obstacle::{next_try, outside_range, versions_at_gates},
     },
     print::{Line, Paint},
     verbs::display::{DisplayOptions, field, unknown_value},
@@ -41,6 +44,11 @@ impl TargetView<'_> {
         for text in self.describe_newer_versions(diagnosis) {
             lines.extend(optional_field("Newer", &text));
         }
+        if let Some(stuck) = diagnosis.stuck_release.as_ref().and_then(|stuck| stuck.gated.as_ref())
+            && let Some(time) = next_try(&self.status, &stuck.tag)
+        {
+            lines.push(field("Next try", format!("in {}", age::format_between(options.now, time))));
+        }
 
         // The first lines of the page have said what to do about an operator that is down.
         if self.snapshot.outage().is_none() {
@@ -50,10 +58,9 @@ impl TargetView<'_> {
     }
 
     fn step_lines(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<Line> {
-        let mut steps = diagnosis.next_steps.clone();
         // Do not suggest the command that the user has just run.
-        steps.retain(|step| plugin_verb(step) != Some("status"));
-        steps.truncate(MAX_NEXT_STEPS);
+        let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.shows_status());
+        let steps: Vec<_> = steps.take(MAX_NEXT_STEPS).map(|step| step.text.clone()).collect();
 
         let mut lines = Vec::new();
         for (index, step) in steps.iter().enumerate() {
@@ -110,12 +117,12 @@ impl TargetView<'_> {
     /// Returns the commands that show more about a problem. If the image could not be applied, its
     /// owners matter more than the history.
     fn commands_for_details(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
-        let target = in_namespace(&self.snapshot.name, options.namespace_flag.as_deref());
         let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
-            Some(UpdateStep::Apply) => format!("kubectl release owners {target} --path image"),
-            _ => format!("kubectl release history {target}"),
+            Some(UpdateStep::Apply) => NextStep::Owners,
+            _ => NextStep::History,
         };
-        vec![first, format!("kubectl release why {target}")]
+        let names = self.snapshot.placeholders(options.namespace_flag.as_deref());
+        [first, NextStep::Why].into_iter().filter_map(|step| names.show(&step.into())).collect()
     }
 
     pub(super) fn note_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {

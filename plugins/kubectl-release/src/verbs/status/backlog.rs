@@ -52,12 +52,16 @@ pub(crate) fn is_behind(
         || !newer_versions(listed, options).is_empty()
 }
 
+pub(crate) fn has_bad_state(summary: &TargetSummary) -> bool {
+    matches!(summary.icon(), Icon::Bad | Icon::Warn) || has_rollout_problem(summary)
+}
+
 /// Describes what is wrong with the target itself, whatever newer versions there are.
 pub(crate) fn describe_problem(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
     const URGENT_NOTES: [Note; 4] =
         [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
 
-    if matches!(summary.icon(), Icon::Bad | Icon::Warn) || has_rollout_problem(summary) {
+    if has_bad_state(summary) {
         return Some(summary.sentence());
     }
     let status = listed.status()?;

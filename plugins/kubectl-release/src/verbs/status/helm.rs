@@ -33,8 +33,10 @@ impl TargetView<'_> {
                 if record.status == "failed" || record.status.starts_with("pending") =>
             {
                 let Record { name, namespace, revision, status, .. } = &**record;
+                let history =
+                    self.snapshot.cluster_flags.helm(format!("history {name} -n {namespace}"));
                 let detail = warning(&format!("revision {revision} {status}"))
-                    .plain(format!("  (see helm history {name} -n {namespace})"));
+                    .plain(format!("  (see {history})"));
                 (record.chart_and_version(), detail)
             }
             _ if !self.is_idle() => return None,

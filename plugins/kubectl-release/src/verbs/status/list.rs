@@ -1,6 +1,10 @@
 //! The table of targets, one row each.
 
-use belay_api::target::{Gate, UpdateStep};
+use belay_api::{
+    NextStep,
+    target::{Gate, UpdateStep},
+};
+use belay_engine::advice::{Placeholders, Suggestion};
 use belay_ownership::Identity;
 use kube::ResourceExt as _;
 
@@ -101,15 +105,25 @@ pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
         let namespace = listed.target.value.namespace().unwrap_or_default();
         let name = listed.target.value.name_any();
         let heading = format!("note: {namespace}/{name}:");
+        let names = Placeholders {
+            target: &name,
+            namespace: Some(&namespace),
+            cluster: Some(&options.cluster_flags),
+            ..Placeholders::default()
+        };
+        let command = |step: Suggestion| names.show(&step).unwrap_or_default();
 
         let in_table = waiting_version(listed, &summary, options);
         for version in newer_versions(listed, options) {
-            if needs_person(version.gate) || in_table.as_ref() != Some(&version) {
+            if version.gate == Gate::Approval {
+                let approve = command(Suggestion::for_version(NextStep::Approve, &version.tag));
+                notes.push(format!("{heading} {}; run: {approve}", version.message));
+            } else if needs_person(version.gate) || in_table.as_ref() != Some(&version) {
                 notes.push(format!("{heading} {}", version.message));
             }
         }
         if let Some(text) = describe_incomplete_first_rollout(listed, &summary) {
-            notes.push(format!("{heading} {text}; run: kubectl release why {name} -n {namespace}"));
+            notes.push(format!("{heading} {text}; run: {}", command(NextStep::Why.into())));
         }
         // Without a gate, Belay is unsure which version is next, so none of the above names it.
         if let Some(stuck) = listed.status().and_then(StuckRelease::from_status)

@@ -37,7 +37,6 @@ use crate::{
         Snapshot, SnapshotParts, UnknownReason,
         fleet::{Fleet, ListedTarget},
         lease::{Operators, Outage},
-        snapshot::explain_not_installed,
     },
 };
 
@@ -105,7 +104,7 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let mut fleet = cluster
         .read_fleet(scope, labels, args.depth(), prefix.as_ref())
         .await
-        .map_err(explain_not_installed)?;
+        .map_err(|error| cluster.explain_not_installed(error))?;
     session.out.print_notes(cluster.check_operators(&mut fleet).await)?;
     // Check this before selecting, because a selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();

@@ -4,7 +4,7 @@
 
 use std::{mem, time::Duration};
 
-use belay_api::reasons::TargetReadyReason;
+use belay_api::{NextStep, reasons::TargetReadyReason};
 use tokio::time::Instant;
 
 use super::{
@@ -290,7 +290,7 @@ fn timeout_error(
     };
     let error = Error::new(ErrorClass::Timeout, message);
     let error = if cause.is_empty() { error } else { error.with_cause(cause) };
-    error.with_hint(format!("kubectl release why {name} -n {namespace}"))
+    error.with_hint(view.snapshot.command(NextStep::Why))
 }
 
 #[cfg(test)]

@@ -21,7 +21,6 @@ use crate::{
         NamespacedName,
         api::api_resource,
         fleet::{Fleet, ListedTarget},
-        snapshot::explain_not_installed,
     },
     verbs::display::{STATUS_WIDTH, outage_lines},
 };
@@ -44,7 +43,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let mut latest = cluster
         .read_fleet(scope, selector, args.depth(), prefix.as_ref())
         .await
-        .map_err(explain_not_installed)?;
+        .map_err(|error| cluster.explain_not_installed(error))?;
     let outage_notes = cluster.check_operators(&mut latest).await;
     printer.print(&latest, outage_notes, scope, args, session)?;
 

@@ -4,6 +4,10 @@ use belay_api::annotations::AnnotationKey;
 use belay_engine::annotations::Source;
 
 use super::PageInputs;
+use crate::{
+    facts::{live::LiveContainer, serving::serving_versions},
+    verbs::dashboard::words::list_versions,
+};
 
 pub(super) struct KeyFact {
     pub(super) label: &'static str,
@@ -18,15 +22,33 @@ impl KeyFact {
 }
 
 impl PageInputs<'_> {
+    fn version_fact(&self, container: &LiveContainer) -> KeyFact {
+        let wanted = container.version();
+        let Some(serving) = serving_versions(self.snapshot, &self.prefix) else {
+            return KeyFact::new("Version in the workload", wanted, container.image.clone());
+        };
+
+        let note = if serving.contains(&wanted) {
+            container.image.clone()
+        } else {
+            format!("No pod of {wanted} serves.")
+        };
+        KeyFact::new("Serving", list_versions(&serving), note)
+    }
+
     pub(super) fn details(&self) -> Vec<KeyFact> {
         let mut details = Vec::new();
 
         let current = self.snapshot.status().and_then(|status| status.current.clone());
         if let Some(container) = self.first_container() {
-            details.push(KeyFact::new("Version", container.version(), container.image.clone()));
+            details.push(self.version_fact(container));
         } else if let Some(current) = current {
             let tag = current.tag.unwrap_or_default();
-            details.push(KeyFact::new("Version", tag, current.image.unwrap_or_default()));
+            details.push(KeyFact::new(
+                "Version in the workload",
+                tag,
+                current.image.unwrap_or_default(),
+            ));
         }
 
         if let Some(live) = &self.live {

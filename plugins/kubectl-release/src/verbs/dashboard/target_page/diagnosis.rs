@@ -1,25 +1,25 @@
 //! The diagnosis at the top of a target's page, and the remarks below it.
 
 use belay_api::target::Gate;
-use belay_engine::advice::{is_command, plugin_verb};
 
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
-        diagnosis::{CauseOrigin, Diagnosis, Severity},
+        diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
         obstacle::Reverted,
     },
     print::Icon,
+    verbs::dashboard::words::{describe_gate, describe_progress, describe_state, sentence},
 };
 
 /// The diagnosis in words.
 pub(super) struct DiagnosisText {
     pub(super) heading: Badge,
     pub(super) sentences: Vec<String>,
-    pub(super) steps: Vec<NextStep>,
+    pub(super) steps: Vec<StepText>,
 }
 
-pub(super) struct NextStep {
+pub(super) struct StepText {
     pub(super) text: String,
     pub(super) is_command: bool,
 }
@@ -27,8 +27,11 @@ pub(super) struct NextStep {
 impl PageInputs<'_> {
     pub(super) fn diagnosis_text(&self, diagnosis: &Diagnosis) -> DiagnosisText {
         // This page already shows what `status` would.
-        let steps = diagnosis.next_steps.iter().filter(|step| plugin_verb(step) != Some("status"));
-        let steps = steps.map(|step| NextStep { text: step.clone(), is_command: is_command(step) });
+        let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.shows_status());
+        let steps = steps.map(|step| StepText {
+            text: step.text.clone(),
+            is_command: step.suggestion.is_command(),
+        });
         let steps = steps.collect();
 
         if self.snapshot.outage().is_some() {
@@ -42,7 +45,11 @@ impl PageInputs<'_> {
             let heading =
                 if state.is_ready() { "Nothing needs a person" } else { &state.reason_text };
             let heading = Badge::new(state.icon(), heading);
-            return DiagnosisText { heading, sentences: vec![state.sentence()], steps };
+            return DiagnosisText {
+                heading,
+                sentences: vec![sentence(&describe_state(state))],
+                steps,
+            };
         };
 
         let icon = match cause.severity {
@@ -51,31 +58,16 @@ impl PageInputs<'_> {
             Severity::Unclear => Icon::Warn,
             Severity::Broken => Icon::Bad,
         };
-        let heading = match &cause.origin {
-            CauseOrigin::Candidate { tag, gate: Some(Gate::Approval) } => {
-                Badge::new(Icon::Warn, format!("{tag} waits for an approval"))
-            }
-            CauseOrigin::Candidate { tag, .. } => {
-                Badge::new(icon, format!("{tag}: {}", cause.reason))
-            }
-            CauseOrigin::Rollback => Badge::new(icon, "The last update was rolled back"),
-            CauseOrigin::Hold => Badge::new(icon, "Updates are on hold"),
-            _ => Badge::new(icon, &cause.reason),
-        };
+        let asks_for_approval =
+            matches!(cause.origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. });
+        let heading = Badge::new(if asks_for_approval { Icon::Warn } else { icon }, heading(cause));
 
         let mut sentences = Vec::new();
         // The heading and the steps say all about an approval.
-        if !matches!(cause.origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. }) {
-            sentences.push(cause.text());
+        if !asks_for_approval {
+            sentences.push(sentence(&cause.message));
         }
-        if diagnosis.state.progressing.is_some() {
-            sentences.push(self.view().describe_progress(self.options));
-        } else {
-            sentences.extend(cause.upcoming_action.clone());
-        }
-
-        // Leave out a sentence that is only the name of the reason.
-        sentences.retain(|sentence| *sentence != cause.reason);
+        sentences.extend(cause.upcoming_action.clone());
         DiagnosisText { heading, sentences, steps }
     }
 
@@ -99,8 +91,24 @@ impl PageInputs<'_> {
             warnings.into_iter().map(|text| Badge::new(Icon::Warn, text)).collect();
         for remark in &diagnosis.remarks {
             let icon = if remark.is_warning { Icon::Warn } else { Icon::Idle };
-            remarks.push(Badge::new(icon, remark.sentence()));
+            remarks.push(Badge::new(icon, sentence(&remark.message)));
         }
         remarks
     }
+}
+
+fn heading(cause: &Cause) -> String {
+    let text = match &cause.origin {
+        CauseOrigin::Candidate { tag, gate } => return format!("{tag} {}", describe_gate(*gate)),
+        CauseOrigin::Progress => return sentence(&describe_progress(cause.reason.parse().ok())),
+        CauseOrigin::Stall => "Updates have stopped",
+        CauseOrigin::State if cause.severity == Severity::Broken => "The workload is failing",
+        CauseOrigin::State => "The state is unknown",
+        CauseOrigin::Pod => "A pod is failing",
+        CauseOrigin::Hold => "Updates are on hold",
+        CauseOrigin::Rollback => "The last update was rolled back",
+        CauseOrigin::Selection => "The next version is unclear",
+        CauseOrigin::Observing => "Belay only observes this workload",
+    };
+    text.to_owned()
 }

@@ -1,11 +1,14 @@
 //! A target's timeline, with a button for each version that it can roll back to.
 
+use belay_api::reasons::HealthyReason;
+use belay_engine::history::reason;
+
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
         history::describe_initiator,
         plan::running_version,
-        timeline::{TimelineRow, timeline},
+        timeline::{DEPLOYED, TimelineRow, timeline},
     },
     print::Icon,
     verbs::{
@@ -36,6 +39,12 @@ impl PageInputs<'_> {
         own_hold_row(&snapshot.namespace, &snapshot.name, status, self.live.as_ref(), &self.prefix)
     }
 
+    /// Whether the active Release is still rolling out or baking.
+    fn awaits_verdict(&self) -> bool {
+        let health = self.snapshot.active_release().and_then(|active| reason(active, "Healthy"));
+        matches!(health, Some(HealthyReason::Rolling | HealthyReason::Baking))
+    }
+
     pub(super) fn events(&self) -> Vec<TimelineEvent> {
         let releases = self.snapshot.releases.values();
         let rollbacks = self.snapshot.rollbacks.values();
@@ -51,14 +60,22 @@ impl PageInputs<'_> {
             seen_versions.push(change.version.clone());
             let is_running = version == Some(running_version(self.snapshot));
 
+            let is_rolling_out =
+                is_newest && is_running && change.event == DEPLOYED && self.awaits_verdict();
+
             let icon = match icon_of(change.paint()) {
+                _ if is_rolling_out => Icon::Busy,
                 // Only the event that brought the running version looks good. Others are history.
                 Icon::Good if !(is_newest && is_running) => Icon::Idle,
                 icon => icon,
             };
             // Turn the event's name into words. The page prints the version after them, so
             // `rolled-back` and `rolling-back` need a "to", as in "rolled back to 1.0.0".
-            let mut action = change.event.replace('-', " ");
+            let mut action = if is_rolling_out {
+                "rolling out".to_owned()
+            } else {
+                change.event.replace('-', " ")
+            };
             if action.ends_with(" back") && version.is_some() {
                 action.push_str(" to");
             }

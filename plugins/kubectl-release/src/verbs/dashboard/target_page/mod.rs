@@ -20,6 +20,8 @@ use super::{
     action::{Action, ActionVerb, Button},
     html::tone,
     links::TargetId,
+    permissions::Permissions,
+    words,
 };
 use crate::{
     facts::{
@@ -80,16 +82,19 @@ struct PageInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: AnnotationPrefix,
     live: Option<LiveWorkload>,
-    /// Whether the page offers buttons.
-    can_act: bool,
+    permissions: Permissions,
     options: &'a DisplayOptions,
 }
 
 impl TargetPage {
-    pub(super) fn new(snapshot: &Snapshot, can_act: bool, options: &DisplayOptions) -> Self {
+    pub(super) fn new(
+        snapshot: &Snapshot,
+        permissions: Permissions,
+        options: &DisplayOptions,
+    ) -> Self {
         let prefix = snapshot.prefix(options.prefix_flag.as_ref());
         let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix));
-        let inputs = PageInputs { snapshot, prefix, live, can_act, options };
+        let inputs = PageInputs { snapshot, prefix, live, permissions, options };
 
         let mut page = Self {
             target: inputs.target_id(),
@@ -115,10 +120,10 @@ impl TargetPage {
 
         let namespace = Some(snapshot.namespace.as_str());
         let diagnosis = Diagnosis::new(snapshot, &inputs.prefix, namespace, options.now);
-        let state = &diagnosis.state;
+        let (icon, state) = words::state(&diagnosis.state, snapshot.status());
         page.state = match snapshot.outage() {
             Some(_) => Badge::new(Icon::Warn, "Unknown"),
-            None => Badge::new(state.icon(), &state.reason_text),
+            None => Badge::new(icon, state),
         };
         page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
         page.remarks = inputs.remarks(&diagnosis);
@@ -151,12 +156,15 @@ impl PageInputs<'_> {
     }
 
     fn button(&self, verb: ActionVerb, version: Option<&str>) -> Option<Button> {
-        if !self.can_act {
+        if !self.permissions.allow(verb) {
             return None;
         }
-        Some(
-            Action { verb, target: self.target_id(), version: version.map(str::to_owned) }.button(),
-        )
+        // Belay cannot hold a target that a pipeline deploys.
+        let offers_hold = self.permissions.allow(ActionVerb::Hold)
+            && self.snapshot.target().is_some()
+            && self.live.as_ref().is_some_and(|live| !live.is_held(&self.prefix));
+        let version = version.map(str::to_owned);
+        Some(Action { verb, target: self.target_id(), version, offers_hold }.button())
     }
 
     fn rollback_button(&self, version: Option<&str>) -> Option<Button> {

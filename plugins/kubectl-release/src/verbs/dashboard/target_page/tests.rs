@@ -1,3 +1,4 @@
+use belay_api::shell::ClusterFlags;
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
@@ -16,6 +17,7 @@ pub(crate) fn options() -> DisplayOptions {
         shows_all_revisions: false,
         is_wide: false,
         namespace_flag: None,
+        cluster_flags: ClusterFlags::default(),
         prefix_flag: None,
         style: Style::default(),
         columns: None,
@@ -70,7 +72,12 @@ fn snapshot(text: &str, gate: &str) -> Snapshot {
 }
 
 fn html(snapshot: &Snapshot, can_act: bool) -> String {
-    render(&TargetPage::new(snapshot, can_act, &options())).unwrap()
+    let permissions = Permissions {
+        may_patch_workload: can_act,
+        may_patch_releases: can_act,
+        may_create_rollbacks: can_act,
+    };
+    render(&TargetPage::new(snapshot, permissions, &options())).unwrap()
 }
 
 #[test]

@@ -16,8 +16,8 @@ use crate::{
     verbs::{
         dashboard::{
             action::{ActionVerb, Button},
-            html::without_command,
             links::VersionLinks,
+            words::{describe_gate, sentence, why_it_waits},
         },
         status::backlog::needs_person,
     },
@@ -65,9 +65,8 @@ impl PageInputs<'_> {
             };
             versions.push(WaitingVersion {
                 tag: candidate.tag.clone(),
-                gate: Badge::new(icon, gate.as_str()),
-                message: without_command(candidate.message.as_deref().unwrap_or_default())
-                    .to_owned(),
+                gate: Badge::new(icon, describe_gate(gate.known())),
+                message: sentence(&why_it_waits(status, &candidate.tag, self.options.now)),
                 notes: links.notes_url(&candidate.tag),
                 comparison: active_tag.and_then(|from| links.comparison_url(from, &candidate.tag)),
                 buttons: self.version_buttons(candidate),

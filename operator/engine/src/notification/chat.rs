@@ -1,0 +1,131 @@
+//! Chooses what a chat hears.
+//!
+//! One failure causes several events, and in a group each member has its own. A program wants them
+//! all, but people want to read each turn of events once. So a chat remembers what it has heard.
+//! The operator forgets that when it restarts, which can cost one more line.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Event, EventKind, Outlook, Subject, setback::Setback};
+
+/// An event that gets a line.
+#[derive(Debug)]
+pub(super) struct Turn {
+    pub(super) event: Event,
+    /// Other members of the group to which the same has happened.
+    pub(super) others: Vec<String>,
+    /// Whether the line speaks for the whole group.
+    pub(super) is_about_group: bool,
+    /// The version that has failed or was left, and what becomes of it.
+    pub(super) outlook: Option<(String, Outlook)>,
+}
+
+impl Turn {
+    pub(super) fn new(event: Event) -> Self {
+        Self { event, others: Vec::new(), is_about_group: false, outlook: None }
+    }
+
+    pub(super) fn for_group(event: Event) -> Self {
+        Self { is_about_group: true, ..Self::new(event) }
+    }
+}
+
+/// What one webhook has heard.
+#[derive(Debug, Default)]
+pub struct Chat {
+    /// Each subject's last failure or rollback, until an update succeeds.
+    setbacks: BTreeMap<Subject, Setback>,
+    /// For each group, the news that all its members report, by its kind and its version.
+    group_news: BTreeMap<Subject, BTreeMap<(EventKind, Option<String>), GroupNews>>,
+}
+
+#[derive(Debug, Default)]
+struct GroupNews {
+    reported_by: BTreeSet<String>,
+    is_told: bool,
+}
+
+impl Chat {
+    /// Returns what is new in the events of one message.
+    pub(super) fn hear(&mut self, events: &[Event]) -> Vec<Turn> {
+        let mut turns = Vec::new();
+        for event in events {
+            if let Some(setback) = self.setbacks.get_mut(&event.subject()) {
+                if setback.includes(event) {
+                    turns.extend(setback.add(event));
+                    continue;
+                }
+                // The lines of one subject stay in the order of time.
+                if !setback.is_under_way() {
+                    turns.extend(setback.tell());
+                }
+            }
+
+            if let Some(setback) = Setback::begin(event) {
+                let earlier = self.setbacks.insert(event.subject(), setback);
+                turns.extend(earlier.and_then(|mut earlier| earlier.tell()));
+                // The members that were healthy must become so again before the group is updated.
+                self.group_news.remove(&event.subject());
+            } else if matches!(
+                event.kind,
+                EventKind::Succeeded | EventKind::Offered | EventKind::Withdrawn
+            ) {
+                self.hear_about_version(event, &mut turns);
+            } else {
+                add_or_join(event, &mut turns);
+            }
+        }
+
+        turns.extend(self.setbacks.values_mut().filter_map(Setback::tell));
+        turns
+    }
+
+    /// Handles news that holds for a whole group, although each member reports it.
+    fn hear_about_version(&mut self, event: &Event, turns: &mut Vec<Turn>) {
+        if event.situation.group.is_some() && !self.is_time_to_tell(event) {
+            return;
+        }
+
+        if event.kind == EventKind::Succeeded {
+            let earlier = self.setbacks.remove(&event.subject());
+            turns.extend(earlier.and_then(|mut earlier| earlier.tell()));
+        }
+        turns.push(Turn::for_group(event.clone()));
+    }
+
+    /// Records a member's report. The chat hears the first one that waits for no other member.
+    fn is_time_to_tell(&mut self, event: &Event) -> bool {
+        let all_news = self.group_news.entry(event.subject()).or_default();
+        let key = (event.kind, event.to.clone().or_else(|| event.from.clone()));
+        if event.kind == EventKind::Succeeded {
+            all_news.retain(|earlier, _| *earlier == key);
+        }
+
+        let news = all_news.entry(key).or_default();
+        // A member reports the same again only if it has happened again.
+        if news.reported_by.contains(&event.target) {
+            *news = GroupNews::default();
+        }
+        news.reported_by.insert(event.target.clone());
+
+        // Two members that finish at the same moment may each see the other one behind.
+        let mut behind = event.situation.members_behind.iter();
+        let is_time = !news.is_told && behind.all(|member| news.reported_by.contains(member));
+        news.is_told |= is_time;
+        is_time
+    }
+}
+
+/// Gives an event a line, unless the last line about its group says the same of another member.
+fn add_or_join(event: &Event, turns: &mut Vec<Turn>) {
+    let subject = event.subject();
+    if let Some(last) = turns.iter_mut().rfind(|turn| turn.event.subject() == subject)
+        && last.event.target != event.target
+        && last.event.kind == event.kind
+        && last.event.reason == event.reason
+    {
+        last.others.push(event.target.clone());
+    } else {
+        turns.push(Turn::new(event.clone()));
+    }
+}

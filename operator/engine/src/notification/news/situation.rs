@@ -1,0 +1,124 @@
+//! Works out the [`Situation`] of an event: what serves, and what happens next.
+
+use belay_api::{Release, annotations::AnnotationKey};
+
+use super::NotifiedTarget;
+use crate::{
+    block::Block,
+    group::Peer,
+    history::{has_ended, has_finished_rollout, last_activation, open_activation, tag},
+    judge::Comparison,
+    notification::{EventKind, Outlook, Situation},
+    version::Rank,
+};
+
+impl NotifiedTarget<'_> {
+    pub(super) fn situation(
+        &self,
+        kind: EventKind,
+        from: Option<&str>,
+        to: Option<&str>,
+    ) -> Situation {
+        let mut situation = Situation {
+            group: self.setting(AnnotationKey::Group).map(str::to_owned),
+            ..Situation::default()
+        };
+
+        match kind {
+            EventKind::Succeeded => {
+                situation.members_behind = self.other_members(|peer| self.is_on_its_way(peer, to));
+            }
+            EventKind::RolledBack => {
+                situation.members_behind = self.other_members(|peer| self.is_leaving(peer, from));
+                situation.outlook = self.release_of(from).and_then(|left| self.outlook(left));
+                situation.serving = self.if_available(to);
+            }
+            EventKind::Crashing => situation.serving = self.if_available(from),
+            EventKind::Failed | EventKind::Blocked => {
+                let Some(release) = self.release_of(to) else { return situation };
+                situation.is_down = self.is_down();
+                situation.is_rolling_back = !self.rollbacks.iter().copied().all(has_ended);
+                if self.does_previous_serve(release) {
+                    situation.serving = self.if_available(from);
+                }
+
+                if kind == EventKind::Failed {
+                    situation.is_about_destination = self.is_rollback_destination(release);
+                    // If the previous version does not serve, people must hear of that at once.
+                    situation.has_sequel = situation.serving.is_some();
+                } else {
+                    situation.outlook = self.outlook(release);
+                    let has_left =
+                        last_activation(release).is_some_and(|run| run.end_time.is_some());
+                    situation.has_sequel = situation.is_rolling_back || !has_left;
+                }
+            }
+            EventKind::RollbackFailed => situation.is_down = self.is_down(),
+            _ => {}
+        }
+        situation
+    }
+
+    fn outlook(&self, release: &Release) -> Option<Outlook> {
+        let block = Block::from_release(release, &self.settings.prefix)?;
+        match block.until {
+            Some(until) => (self.now < until).then_some(Outlook::Retry(until)),
+            None if block.needs_person() => Some(Outlook::NeedsPerson),
+            None => Some(Outlook::Blocked),
+        }
+    }
+
+    fn is_down(&self) -> bool {
+        let availability = self.workload.and_then(|workload| workload.rollout.availability);
+        availability.is_some_and(|availability| !availability.available)
+    }
+
+    /// The version, if the workload has as many available pods as it needs.
+    fn if_available(&self, version: Option<&str>) -> Option<String> {
+        let is_available = self.workload?.rollout.available > 0 && !self.is_down();
+        if is_available { version.map(str::to_owned) } else { None }
+    }
+
+    /// Whether the pods of the version before this Release are still there, and do not fail.
+    fn does_previous_serve(&self, release: &Release) -> bool {
+        let Some(workload) = self.workload else { return false };
+        // A version whose migration has failed has not replaced any pod.
+        let Some(run) = open_activation(release) else { return last_activation(release).is_none() };
+
+        let fail_too =
+            Comparison::from_release(release, &self.settings.prefix).is_some_and(|compared| {
+                compared.ordinal == run.ordinal
+                    && compared.previous.failed > 0
+                    && !compared.previous.serves()
+            });
+        workload.rollout.replicas > workload.rollout.updated && !fail_too
+    }
+
+    fn other_members(&self, is_wanted: impl Fn(&Peer) -> bool) -> Vec<String> {
+        let wanted = self.group.members().iter().filter(|peer| is_wanted(peer));
+        let names = wanted.map(|peer| &peer.summary(self.settings).name);
+        names.filter(|name| *name != self.target).cloned().collect()
+    }
+
+    /// Whether a member has yet to become healthy on this version.
+    fn is_on_its_way(&self, peer: &Peer, version: Option<&str>) -> bool {
+        let member = peer.summary(self.settings);
+        let (Some(active), Some(settings), Some(version)) =
+            (&member.active, &member.settings, version)
+        else {
+            return !peer.workload.rollout.is_settled();
+        };
+        if tag(active) == version {
+            return !has_finished_rollout(active);
+        }
+
+        let rank = |tag| Rank::from_undated_tag(tag, &settings.tag_pattern);
+        !rank(tag(active)).is_above(&rank(version))
+    }
+
+    /// Whether a member has yet to finish its rollback from this version.
+    fn is_leaving(&self, peer: &Peer, version: Option<&str>) -> bool {
+        peer.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
+            || peer.summary(self.settings).active.as_deref().map(tag) == version
+    }
+}

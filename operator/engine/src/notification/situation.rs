@@ -1,0 +1,35 @@
+//! What a chat needs to know about an event, besides the fields that receivers parse.
+
+use jiff::Timestamp;
+
+/// The state of a target and its group at the time of an event.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Situation {
+    pub group: Option<String>,
+    /// After an update or a rollback, the other members that have not finished theirs.
+    pub members_behind: Vec<String>,
+    /// After a failure or a rollback, the version whose pods are known to serve.
+    pub serving: Option<String>,
+    /// Whether the workload has too few available pods after a failure.
+    pub is_down: bool,
+    /// What becomes of the version that has failed or was left.
+    pub outlook: Option<Outlook>,
+    /// Whether a Rollback has not ended.
+    pub is_rolling_back: bool,
+    /// Whether the event is about the version to which a Rollback goes.
+    pub is_about_destination: bool,
+    /// Whether the event of a rollback or a stall should follow within moments.
+    pub has_sequel: bool,
+    /// What a rollback's cause says besides the failure itself.
+    pub remark: Option<String>,
+}
+
+/// What becomes of a blocked version. In a group, the greatest of its members' values holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outlook {
+    /// Belay tries it again at this time.
+    Retry(Timestamp),
+    /// It may not be to blame, but Belay does not try it again by itself.
+    NeedsPerson,
+    Blocked,
+}

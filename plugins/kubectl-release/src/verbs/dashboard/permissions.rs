@@ -1,0 +1,68 @@
+//! Which buttons the person may use. The API server still checks every write.
+
+use belay_api::{Release, Rollback};
+use kube::api::ApiResource;
+
+use super::action::ActionVerb;
+use crate::{
+    Cluster,
+    read::{Snapshot, access::Access, api::api_resource},
+};
+
+/// What the person may do to one target. The default is nothing.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Permissions {
+    pub(super) may_patch_workload: bool,
+    pub(super) may_patch_releases: bool,
+    pub(super) may_create_rollbacks: bool,
+}
+
+impl Permissions {
+    /// Asks the API server. If it does not say, the button is offered, because it may work.
+    pub(super) async fn read(cluster: &Cluster, snapshot: &Snapshot) -> Self {
+        let releases = api_resource::<Release>();
+        let rollbacks = api_resource::<Rollback>();
+        let workload = async {
+            let (Some(kind), Some(object)) = (&snapshot.workload_resource, snapshot.workload())
+            else {
+                return false;
+            };
+            let name = object.metadata.name.as_deref();
+            cluster
+                .is_allowed(Access { name, ..access("patch", kind, snapshot) })
+                .await
+                .unwrap_or(true)
+        };
+
+        let (may_patch_workload, releases, rollbacks) = futures::join!(
+            workload,
+            cluster.is_allowed(access("patch", &releases, snapshot)),
+            cluster.is_allowed(access("create", &rollbacks, snapshot)),
+        );
+        Self {
+            may_patch_workload,
+            may_patch_releases: releases.unwrap_or(true),
+            may_create_rollbacks: rollbacks.unwrap_or(true),
+        }
+    }
+
+    pub(super) fn allow(self, verb: ActionVerb) -> bool {
+        match verb {
+            ActionVerb::Approve | ActionVerb::ApproveNow | ActionVerb::Reject => {
+                self.may_patch_releases
+            }
+            ActionVerb::Hold | ActionVerb::Resume => self.may_patch_workload,
+            ActionVerb::Rollback => self.may_create_rollbacks,
+        }
+    }
+}
+
+fn access<'a>(verb: &'a str, kind: &'a ApiResource, snapshot: &'a Snapshot) -> Access<'a> {
+    Access {
+        verb,
+        group: &kind.group,
+        resource: &kind.plural,
+        namespace: Some(&snapshot.namespace),
+        name: None,
+    }
+}
