@@ -23,7 +23,7 @@ jobs:
           ~/.cargo/registry
           ~/.cache/belay/components
           ~/.cache/belay/target
-        key: ci-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/fetch/Cargo.*', 'tests/components/**') }}
+        key: ci-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/components/**') }}
     # The group `pod` and Chromium's sandbox need user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     # Building KEDA needs 12 GiB, which are free only before the tests are compiled.

@@ -1,8 +1,7 @@
 //! Downloads pinned packages with `tests/fetch`, on a machine without a package manager.
 
 use std::{
-    env,
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
@@ -13,6 +12,31 @@ const PINS: &str = include_str!("../packages.sha256");
 
 /// Whether the pinned packages run on this machine.
 pub(crate) const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+
+/// The option without which cargo leaves out `tests/fetch`.
+pub const FETCHER_FEATURE: &str = "--features=belay-fetch/conda";
+
+/// How to start the program in `tests/fetch`.
+#[derive(Debug, Clone)]
+pub(crate) enum Fetcher {
+    /// Through this cargo, which builds it first.
+    Cargo(PathBuf),
+    Built(PathBuf),
+}
+
+impl Fetcher {
+    fn command(&self) -> Command {
+        match self {
+            Self::Built(program) => Command::new(program),
+            Self::Cargo(cargo) => {
+                let mut command = Command::new(cargo);
+                command.args(["run", "--locked", "--bin=belay-fetch", FETCHER_FEATURE, "--"]);
+                command.current_dir(crate::pins().join("../.."));
+                command
+            }
+        }
+    }
+}
 
 /// One file of the channel.
 pub(crate) struct Archive {
@@ -28,29 +52,16 @@ impl Archive {
         Some(Self { path, sha256 })
     }
 
-    /// Downloads and unpacks it. Progress and the cause of a failure go to standard error.
-    pub(crate) fn fetch(&self, cargo: &Path, prefix: &Path) -> Result<(), ComponentError> {
+    /// Downloads and unpacks it. The cause of a failure goes to standard error.
+    pub(crate) fn fetch(&self, fetcher: &Fetcher, prefix: &Path) -> Result<(), ComponentError> {
         eprintln!("components: downloading {} from {CHANNEL} …", self.path);
-        let mut command = fetcher(cargo, "run");
-        command.args(["--", CHANNEL, self.path, self.sha256]).arg(prefix);
+        let mut command = fetcher.command();
+        command.args([CHANNEL, self.path, self.sha256]).arg(prefix).stdin(Stdio::null());
         let status = command.status().map_err(|source| ComponentError::Start {
-            tool: cargo.to_owned(),
+            tool: command.get_program().into(),
             wanted: self.path.to_owned(),
             source,
         })?;
         if status.success() { Ok(()) } else { Err(ComponentError::Fetch { package: self.path }) }
     }
-}
-
-/// `cargo VERB` for `tests/fetch`. It uses the workspace's target folder, which already has many of
-/// its dependencies.
-pub fn fetcher(cargo: &Path, verb: &str) -> Command {
-    let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    let mut command = Command::new(cargo);
-    command
-        .args([verb, "--locked", "--manifest-path=tests/fetch/Cargo.toml"])
-        .current_dir(crate::pins().join("../.."))
-        .env("CARGO_TARGET_DIR", target)
-        .stdin(Stdio::null());
-    command
 }

@@ -24,7 +24,7 @@ mod recipe;
 pub use crate::{
     cache::Cache,
     error::ComponentError,
-    fetch::fetcher,
+    fetch::FETCHER_FEATURE,
     prebuilt::DEFAULT_KUBERNETES,
     recipe::{Binary, Component, GO_TOOLCHAIN},
 };
@@ -34,7 +34,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::prebuilt::{Installer, Package};
+use crate::{
+    fetch::Fetcher,
+    prebuilt::{Installer, Package},
+};
 
 /// The variable that picks the version of Kubernetes.
 pub const KUBERNETES_VARIABLE: &str = "BELAY_KUBERNETES";
@@ -132,14 +135,37 @@ impl Components {
         Ok(self.folder(binary.component())?.join("bin").join(binary.file_name()))
     }
 
+    /// Whether downloads go through `tests/fetch`, because the machine has no package manager.
+    pub fn uses_fetcher(&self) -> bool {
+        matches!(self.installer, Some(Installer::Fetcher(_)))
+    }
+
+    /// Downloads with this build of `tests/fetch`. `cargo run` would wait for other builds.
+    pub fn set_fetcher(&mut self, program: PathBuf) {
+        self.installer = Some(Installer::Fetcher(Fetcher::Built(program)));
+    }
+
+    /// The prebuilt components of `wanted` that are not in the cache yet.
+    pub fn to_download(&self, wanted: &[Component]) -> Result<Vec<Component>, ComponentError> {
+        let mut missing = Vec::new();
+        for &component in wanted {
+            if !self.is_given(component)?
+                && let Some(package) = self.package(component)
+                && !package.entry(&self.cache).is_complete()
+            {
+                missing.push(component);
+            }
+        }
+        Ok(missing)
+    }
+
     /// The components of `wanted` that Go has yet to build.
     ///
     /// Fails if there are any and Go is missing, or if a folder of ready binaries lacks one.
     pub fn to_build(&self, wanted: &[Component]) -> Result<Vec<Component>, ComponentError> {
         let mut missing = Vec::new();
         for &component in wanted {
-            let given = component.binaries().iter().map(|binary| self.given(*binary));
-            if given.collect::<Result<Vec<_>, _>>()?.contains(&None)
+            if !self.is_given(component)?
                 && self.package(component).is_none()
                 && !build::entry(&self.pins, &self.cache, component)?.is_complete()
             {
@@ -225,6 +251,11 @@ impl Components {
     pub fn github_description(&self) -> Result<PathBuf, ComponentError> {
         let file = Path::new("@octokit/openapi/generated/api.github.com.json");
         npm::file(&self.npm, &self.pins.join("github-openapi"), &self.cache, file)
+    }
+
+    fn is_given(&self, component: Component) -> Result<bool, ComponentError> {
+        let given = component.binaries().iter().map(|binary| self.given(*binary));
+        Ok(!given.collect::<Result<Vec<_>, _>>()?.contains(&None))
     }
 
     /// The binary's path in a folder of ready binaries, or `None` if it must be installed.

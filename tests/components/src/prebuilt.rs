@@ -18,7 +18,7 @@ use crate::{
     build::tail,
     cache::create_dir,
     entry::Entry,
-    fetch::{self, Archive},
+    fetch::{self, Archive, Fetcher},
     on_path,
 };
 
@@ -42,8 +42,8 @@ const ROOM: u64 = 2 << 30;
 pub(crate) enum Installer {
     /// The user's package manager, which knows their mirrors and every version.
     Manager(PathBuf),
-    /// `tests/fetch`, which this cargo builds. It gets only pinned packages.
-    Fetcher { cargo: PathBuf },
+    /// `tests/fetch`, which gets only pinned packages.
+    Fetcher(Fetcher),
 }
 
 impl Installer {
@@ -52,7 +52,7 @@ impl Installer {
             return Some(Self::Manager(manager));
         }
         let cargo = env::var_os("CARGO").map(PathBuf::from).or_else(|| on_path("cargo"))?;
-        fetch::IS_SUPPORTED.then_some(Self::Fetcher { cargo })
+        fetch::IS_SUPPORTED.then_some(Self::Fetcher(Fetcher::Cargo(cargo)))
     }
 }
 
@@ -125,11 +125,11 @@ impl<'v> Package<'v> {
             // The programs do not embed the prefix, so the environment can be moved.
             let prefix = match (installer, self.archives()) {
                 (Some(Installer::Manager(manager)), _) => self.install(manager, cache, scratch)?,
-                (Some(Installer::Fetcher { cargo }), Some(archives)) => {
+                (Some(Installer::Fetcher(fetcher)), Some(archives)) => {
                     let prefix = scratch.join("prefix");
                     create_dir(&prefix)?;
                     for archive in archives {
-                        archive.fetch(cargo, &prefix)?;
+                        archive.fetch(fetcher, &prefix)?;
                     }
                     prefix
                 }
@@ -221,7 +221,7 @@ mod tests {
         let bin = tempfile::tempdir().unwrap();
         let cargo = bin.path().join(cargo);
         symlink(crate::pins().join("testdata/cargo"), &cargo).unwrap();
-        let installer = Installer::Fetcher { cargo };
+        let installer = Installer::Fetcher(Fetcher::Cargo(cargo));
         Package::of(component, "1.31.4").unwrap().ensure(Some(&installer), &Cache::roomy(cache))
     }
 

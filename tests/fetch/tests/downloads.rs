@@ -9,10 +9,11 @@ use std::{
 };
 
 use anyhow::Result;
-use rattler_conda_types::compression_level::CompressionLevel;
-use rattler_digest::{Sha256, compute_bytes_digest};
-use rattler_package_streaming::write::{write_conda_package, write_tar_bz2_package};
+use bzip2::{Compression, write::BzEncoder};
+use data_encoding::HEXLOWER;
+use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
+use zip::{ZipWriter, write::SimpleFileOptions};
 
 const CONDA: &str = "linux-64/tool-1-0.conda";
 const TAR_BZ2: &str = "linux-64/tool-1-0.tar.bz2";
@@ -20,16 +21,24 @@ const TAR_BZ2: &str = "linux-64/tool-1-0.tar.bz2";
 /// A package with the one file `tool`.
 fn package(name: &str) -> Result<Vec<u8>> {
     let folder = tempfile::tempdir()?;
-    let files = [folder.path().join("tool")];
-    fs::write(&files[0], "a program")?;
-    let level = CompressionLevel::Lowest;
-    let mut bytes = Cursor::new(Vec::new());
-    if name == CONDA {
-        write_conda_package(&mut bytes, folder.path(), &files, level, None, "tool", None, None)?;
-    } else {
-        write_tar_bz2_package(&mut bytes, folder.path(), &files, level, None, None)?;
+    let tool = folder.path().join("tool");
+    fs::write(&tool, "a program")?;
+    let mut files = tar::Builder::new(Vec::new());
+    files.append_path_with_name(tool, "tool")?;
+    let files = files.into_inner()?;
+
+    if name == TAR_BZ2 {
+        let mut encoder = BzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&files)?;
+        return Ok(encoder.finish()?);
     }
-    Ok(bytes.into_inner())
+
+    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
+    zip.start_file("metadata.json", SimpleFileOptions::default())?;
+    zip.write_all(br#"{"conda_pkg_format_version": 2}"#)?;
+    zip.start_file("pkg-tool-1-0.tar.zst", SimpleFileOptions::default())?;
+    zstd::stream::copy_encode(files.as_slice(), &mut zip, 1)?;
+    Ok(zip.finish()?.into_inner())
 }
 
 fn response(status: &str, body: &[u8]) -> Vec<u8> {
@@ -51,7 +60,7 @@ fn fetch(name: &str, pinned: &[u8], response: Vec<u8>) -> Result<(Output, TempDi
         stream.write_all(&response)
     });
     let folder = tempfile::tempdir()?;
-    let sha256 = hex::encode(compute_bytes_digest::<Sha256>(pinned));
+    let sha256 = HEXLOWER.encode(&Sha256::digest(pinned));
     let output = Command::new(env!("CARGO_BIN_EXE_belay-fetch"))
         .args([&channel, name, &sha256])
         .arg(folder.path())

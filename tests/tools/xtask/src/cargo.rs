@@ -22,7 +22,7 @@ fn required_programs(program: &str) -> &'static [&'static str] {
 }
 
 /// The cargo that started xtask.
-pub(crate) fn path() -> PathBuf {
+fn path() -> PathBuf {
     std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()).into()
 }
 

@@ -4,17 +4,13 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_components::{Binary, fetcher};
+use belay_components::{Binary, FETCHER_FEATURE};
 use xtask::checks;
 
-use crate::{
-    cargo::{self, Cargo},
-    generate,
-};
+use crate::{cargo::Cargo, generate};
 
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     cargo.run(&["fmt", "--all", "--check"])?;
-    cargo.run(&["fmt", "--manifest-path=tests/fetch/Cargo.toml", "--check"])?;
 
     let findings = checks::run_all(cargo.root()).context("run the static checks")?;
     for finding in &findings {
@@ -33,13 +29,17 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
 
     // `--all-targets` leaves out the test executables that have `test = false`.
     for targets in ["--all-targets", "--test=*"] {
-        cargo.run(&["clippy", "--workspace", targets, "--locked", "--", "-D", "warnings"])?;
+        cargo.run(&[
+            "clippy",
+            "--workspace",
+            targets,
+            FETCHER_FEATURE,
+            "--locked",
+            "--",
+            "-D",
+            "warnings",
+        ])?;
     }
-
-    let mut clippy = fetcher(&cargo::path(), "clippy");
-    let status =
-        clippy.args(["--all-targets", "--", "-D", "warnings"]).status().context("start cargo")?;
-    ensure!(status.success(), "`cargo clippy` failed for tests/fetch ({status})");
 
     generate::run(cargo, generate::Mode::Check)?;
     println!("static checks passed");
@@ -48,10 +48,7 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
 
 /// Looks up the dependencies in RustSec's database of advisories, which cargo-deny downloads.
 pub(crate) fn advisories(cargo: &Cargo) -> Result<ExitCode> {
-    for manifest in ["Cargo.toml", "tests/fetch/Cargo.toml"] {
-        let options = format!("--manifest-path={manifest} --workspace --locked check advisories");
-        lint(cargo, Binary::CargoDeny, &options, &[])?;
-    }
+    lint(cargo, Binary::CargoDeny, "--workspace --all-features --locked check advisories", &[])?;
     Ok(ExitCode::SUCCESS)
 }
 

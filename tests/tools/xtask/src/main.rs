@@ -5,6 +5,7 @@ mod chart_crds;
 mod check;
 mod cross;
 mod dist;
+mod downloads;
 mod generate;
 mod soak;
 mod test;
@@ -15,7 +16,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_components::KUBERNETES_VARIABLE;
+use belay_components::{Component, KUBERNETES_VARIABLE};
 use clap::{Parser, Subcommand, ValueEnum as _};
 
 use crate::cargo::{Cargo, Profile};
@@ -195,7 +196,9 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
 }
 
 fn demo(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let mut demo = cargo.program("demo", Profile::Debug)?;
+    eprintln!("On two cores, the first demo takes about 6 minutes, and a later one about 1.");
+    let compile = || cargo.program("demo", Profile::Debug);
+    let mut demo = downloads::during(cargo, &Component::CLUSTER, compile)?;
     demo.args(arguments);
     cargo::hand_over(demo)
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use belay_components::FETCHER_FEATURE;
 use serde::Deserialize;
 
 use super::Group;
@@ -86,6 +87,7 @@ pub(super) fn build(cargo: &Cargo, wanted: &[Group]) -> Result<Vec<TestBinary>> 
     let programs: BTreeSet<_> = wanted.iter().flat_map(|group| group.programs()).collect();
     let mut arguments = vec!["build"];
     arguments.extend(programs.into_iter().flat_map(|program| ["--bin", program]));
+    arguments.extend(wanted.contains(&Group::Fetch).then_some(FETCHER_FEATURE));
     for (_, target, _) in chosen.values() {
         if target.kind == ["test"] {
             arguments.extend(["--test", &target.name]);

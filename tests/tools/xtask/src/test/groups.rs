@@ -85,12 +85,9 @@ impl Group {
     pub(super) fn deadline(self) -> Duration {
         match self {
             // These compile, or play long tables.
-            Self::Packages
-            | Self::Cross
-            | Self::Fetch
-            | Self::Node
-            | Self::Upgrade
-            | Self::Exhaustive => Duration::from_hours(3),
+            Self::Packages | Self::Cross | Self::Node | Self::Upgrade | Self::Exhaustive => {
+                Duration::from_hours(3)
+            }
             _ => Duration::from_mins(40),
         }
     }

@@ -9,7 +9,7 @@ mod report;
 use std::{path::Path, process::ExitCode, sync::Mutex, thread};
 
 use anyhow::{Result, anyhow, ensure};
-use belay_components::{Component, fetcher};
+use belay_components::Component;
 use clap::ValueEnum as _;
 
 pub(crate) use self::groups::Group;
@@ -18,8 +18,8 @@ use self::{
     job::{Finished, Job},
 };
 use crate::{
-    cargo::{self, Cargo, Profile},
-    cross,
+    cargo::{Cargo, Profile},
+    cross, downloads,
 };
 
 /// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's
@@ -59,21 +59,34 @@ impl Selection {
     }
 }
 
-/// Installs or builds what these groups need.
-pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
+fn needed_by(groups: &[Group]) -> Vec<Component> {
     let mut needed = Component::ALL.to_vec();
     needed.retain(|component| groups.iter().any(|group| group.needs(*component)));
+    needed
+}
+
+/// Installs or builds what these groups need.
+pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
     if groups.contains(&Group::Openapi) {
         cargo.components().github_description()?;
     }
-    Ok(cargo.components().ensure(&needed)?)
+    Ok(cargo.components().ensure(&needed_by(groups))?)
 }
 
 /// Runs tests and prints a table; the exit code says whether all passed.
 pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     let groups = &selection.groups();
+    if *groups == Group::DEFAULT && selection.filter.is_none() {
+        eprintln!(
+            "On two cores, these tests take about 4 minutes after the demo, and 9 without it."
+        );
+    }
+
+    let needed = needed_by(groups);
+    // If Go is missing, say so before the long compilation.
+    cargo.components().to_build(&needed)?;
+    let binaries = downloads::during(cargo, &needed, || executables::build(cargo, groups))?;
     provide(cargo, groups)?;
-    let binaries = executables::build(cargo, groups)?;
 
     let logs = cargo.components().cache().root().join("test-output");
     let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
@@ -107,7 +120,6 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
         let mut doc = cargo.command();
         doc.args(["test", "--workspace", "--locked", "--doc"]);
         jobs.push(Job::program(Group::Units, "documentation examples", doc));
-        jobs.push(Job::program(Group::Fetch, "tests/fetch", fetcher(&cargo::path(), "test")));
         if selection.groups().contains(&Group::Cross) {
             jobs.extend(
                 cross::checks(cargo)?
