@@ -42,7 +42,7 @@ static LOG: LazyLock<NamedTempFile> = LazyLock::new(|| {
 });
 
 fn event(target: &str) -> Event {
-    Event {
+    Event { chosen_by: None,
         kind: EventKind::Succeeded,
         timestamp: jiff::Timestamp::now(),
         namespace: "shop".to_owned(),

@@ -57,6 +57,10 @@ pub struct Block {
     /// The versions within the range that a person has allowed, and that have become healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<VersionId>,
+    /// Set if a person has chosen `from`. The range then ends at this version, because `from` may
+    /// lie far above all that the target follows, and the range would refuse future releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub up_to: Option<BlockBound>,
 }
 
 /// One end of a blocked range.
@@ -119,6 +123,7 @@ impl Block {
             abandoned_at: None,
             last_patch: None,
             except: Vec::new(),
+            up_to: None,
         });
 
         let abandoned_at = if block.ordinal == MIGRATION_ORDINAL {
@@ -169,6 +174,8 @@ impl Block {
     pub fn why_needs_person(&self) -> Option<&'static str> {
         if !self.needs_person() {
             None
+        } else if self.up_to.is_some() {
+            Some("a person chose it, so Belay does not try it again by itself")
         } else if self.count > 1 {
             Some("it has failed more than once, so a person must allow it")
         } else {
@@ -196,7 +203,8 @@ impl Block {
         // The tests are negated so that a version which cannot be compared with an end stays
         // blocked.
         let lower_end = to.rank(pattern);
-        !rank.is_above(&self.from.rank(pattern))
+        let upper_end = self.up_to.as_ref().unwrap_or(&self.from).rank(pattern);
+        !rank.is_above(&upper_end)
             && !rank.is_below(&lower_end)
             && rank.compare(&lower_end) != Some(Ordering::Equal)
     }
@@ -250,6 +258,7 @@ mod tests {
             abandoned_at: None,
             last_patch: None,
             except: Vec::new(),
+            up_to: None,
         }
     }
 

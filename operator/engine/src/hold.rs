@@ -24,6 +24,10 @@ pub struct HoldRecord {
     pub time: Timestamp,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The `id` of the request of `deploy` whose version this hold keeps, if nobody has asked for
+    /// the hold itself. The next request replaces or ends such a hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
 }
 
 impl HoldRecord {

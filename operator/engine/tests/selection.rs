@@ -346,6 +346,7 @@ fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
         abandoned_at: None,
         last_patch: None,
         except: Vec::new(),
+        up_to: None,
     }
 }
 

@@ -105,6 +105,7 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
         Verb::Status(args) => Box::pin(verbs::status::run(args, session)).await,
         Verb::History(args) => Box::pin(verbs::history::run(args, session)).await,
         Verb::Rollback(args) => Box::pin(verbs::rollback::run(args, session)).await,
+        Verb::Deploy(args) => Box::pin(verbs::deploy::run(args, session)).await,
         Verb::Hold(args) => Box::pin(verbs::hold::run(args, session)).await,
         Verb::Approve(args) => Box::pin(verbs::approve::run(args, session)).await,
         Verb::Reject(args) => Box::pin(verbs::reject::run(args, session)).await,

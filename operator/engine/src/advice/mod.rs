@@ -32,3 +32,7 @@ pub const PUBLISH_AND_ALLOW: NextStep = NextStep::Publish(
 pub const NO_DESTINATION: NextStep = NextStep::Publish(
     "no Release is left to go back to: publish a release that corrects the cause",
 );
+
+/// The advice after `kubectl apply` has brought an old image back.
+pub const AFTER_KUBECTL_APPLY: &str = "to avoid the extra rollout, pipe the file through `belay`; \
+    to go back on purpose, use `kubectl release rollback`";

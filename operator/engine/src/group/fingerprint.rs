@@ -95,6 +95,11 @@ impl Hashers {
         (&workload.kind, summary.settings.is_some(), rollout.desired_replicas == 0)
             .hash(&mut self.facts);
         workload.lacks_copied_settings.hash(&mut self.facts);
+        if let Some(request) = &summary.request {
+            let knows_hold =
+                request.acceptance().map(|accepted| accepted.knows_hold(workload, prefix));
+            (&request.id, request.answer.is_some(), knows_hold).hash(&mut self.facts);
+        }
 
         // These annotations differ from member to member, and no other member reads them.
         let ignored: Vec<_> = OWN_ANNOTATIONS

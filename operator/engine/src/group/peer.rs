@@ -12,6 +12,7 @@ use super::{Derived, Fingerprint};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
     block::Block,
+    deploy::DeployRequest,
     history::{announced_reason, created, has_ended, last_activation, open_activation, reason},
     migration::MigrationRecord,
     settings::Settings,
@@ -44,6 +45,8 @@ pub(crate) struct MemberSummary {
     pub(crate) blocks: Vec<(Arc<Release>, Block)>,
     /// The readable records of its migrations, each with the Release that stores it.
     pub(crate) migrations: Vec<(Arc<Release>, MigrationRecord)>,
+    /// Its last request of `deploy`, which may be used up or expired.
+    pub(crate) request: Option<Box<DeployRequest>>,
     pub(super) fingerprint: Fingerprint,
 }
 
@@ -115,6 +118,7 @@ impl Peer {
             active: self.releases.iter().find(|release| self.is_active(release)).cloned(),
             blocks,
             migrations,
+            request: DeployRequest::from_workload(&self.workload, prefix).map(Box::new),
             fingerprint: Fingerprint::default(),
         };
         summary.fingerprint = Fingerprint::from_member(self, &summary, prefix);

@@ -158,7 +158,7 @@ pub fn is_healthy(release: &Release) -> bool {
 }
 
 /// Whether the last activation is healthy, or has no replicas that could become so.
-pub(crate) fn has_finished_rollout(release: &Release) -> bool {
+pub fn has_finished_rollout(release: &Release) -> bool {
     is_healthy(release) || reason(release, "Ready") == Some(ReleaseReadyReason::ScaledToZero)
 }
 

@@ -102,7 +102,7 @@ pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
     let (pod, container) = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
             && container.restarts >= CRASH_LOOP_RESTARTS
-            && pod.created >= limits.applied_at
+            && pod.created >= limits.pods_since
     })?;
     let failure =
         RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe_problem(pod, container)?);
@@ -110,14 +110,13 @@ pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
 }
 
 /// Whether the container is in a crash loop. A running container is allowed one more restart,
-/// because its current run may still become ready. Only pods created since Belay's apply count,
-/// because the restarts of older pods may have had other causes.
+/// because its current run may still become ready.
 fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) -> bool {
     let restarts_needed =
         if container.running { CRASH_LOOP_RESTARTS + 1 } else { CRASH_LOOP_RESTARTS };
     container.problem() == Some(Problem::Crash)
         && container.restarts >= restarts_needed
-        && pod.created >= limits.applied_at
+        && pod.created >= limits.pods_since
 }
 
 /// Whether a container of the pod cannot start, or crashes again and again.

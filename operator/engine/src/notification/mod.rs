@@ -55,6 +55,9 @@ pub struct Event {
     /// The address of the release notes of `to`.
     #[serde(rename = "releaseNotes", skip_serializing_if = "Option::is_none")]
     pub release_notes: Option<String>,
+    /// Who has chosen the version with `deploy`.
+    #[serde(rename = "chosenBy", skip_serializing_if = "Option::is_none")]
+    pub chosen_by: Option<String>,
     #[serde(skip)]
     pub situation: Situation,
 }
@@ -185,6 +188,7 @@ impl Event {
             advice: None,
             next: format!("kubectl release why {target} -n shop"),
             release_notes: None,
+            chosen_by: None,
             situation: Situation::default(),
         }
     }

@@ -30,6 +30,10 @@ impl Line {
     pub(super) fn for_turn(turn: &Turn) -> Self {
         let event = &turn.event;
         let mut sentences = vec![format!("{} {}", describe_subject(turn), describe_event(event))];
+        if let Some(person) = &event.chosen_by {
+            let version = if event.kind == EventKind::RolledBack { &event.from } else { &event.to };
+            sentences.push(format_code(person) + &phrase(" chose", version.as_deref()));
+        }
         if !turn.others.is_empty() {
             sentences.push(format!("The same goes for {}", format_code(&turn.others.join(", "))));
         }
@@ -118,7 +122,7 @@ fn describe_kind(kind: EventKind) -> &'static str {
         EventKind::Crashing => "crashing",
         EventKind::Blocked => "blocked",
         EventKind::Withdrawn => "withdrawn",
-        EventKind::Restored => "restored after Helm",
+        EventKind::Restored => "restored",
         EventKind::RolledBack => "rolled back",
         EventKind::RollbackFailed => "could not be rolled back",
         EventKind::Stalled => "stalled",

@@ -1,4 +1,4 @@
-//! Predicts what the operator will do with a user's Rollback or approval.
+//! Predicts what the operator will do with a user's Rollback, approval or request to deploy.
 //!
 //! The plugin shows these predictions before it writes anything. They use the operator's own rules,
 //! so the two cannot disagree.
@@ -8,11 +8,13 @@ use jiff::Timestamp;
 
 use super::{
     decide,
+    deploy::{self, Choice},
     findings::{ClosedGate, Findings},
     record,
     target_view::{NoTarget, Target},
 };
 use crate::{
+    deploy::Refusal,
     history::{first_image, name},
     image::ImageRef,
     observed::Observed,
@@ -96,4 +98,46 @@ pub fn foresee_update(
     // Only the state of the rollout is needed. What the stage would write or report is dropped.
     let (rollout, _) = record::record(&target, &mut Findings::default());
     decide::gate_after_selection(&target, &rollout, &candidate)
+}
+
+/// What a request of `deploy` would lead to.
+#[derive(Debug)]
+pub struct DeployForecast {
+    pub choice: Choice,
+    /// Why the update would not start at once.
+    pub wait: Option<&'static str>,
+}
+
+/// Predicts the answer to a request for the tag `typed`, apart from what the registry will say.
+///
+/// # Errors
+/// The operator would refuse the request, even with `--force`.
+pub fn foresee_deploy(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    typed: &str,
+) -> Result<DeployForecast, Refusal> {
+    let target =
+        Target::new(observed, settings, now).map_err(|why| Refusal::other(why.to_string()))?;
+    let (rollout, _) = record::record(&target, &mut Findings::default());
+    Ok(DeployForecast {
+        choice: Choice::new(&target, typed)?,
+        wait: decide::why_in_flight(&target, &rollout),
+    })
+}
+
+/// Why the request with this `id` will not begin an update. `None` if it still may, or if a fact is
+/// unknown.
+pub fn why_request_is_closed(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    id: &str,
+) -> Option<&'static str> {
+    let target = Target::new(observed, settings, now).ok()?;
+    match &target.request {
+        Some(request) if request.id == id => deploy::why_closed(&target, request),
+        _ => Some("somebody has removed the request, or made another one"),
+    }
 }

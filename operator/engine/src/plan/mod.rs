@@ -11,6 +11,7 @@ mod admit;
 mod approval;
 mod common;
 mod decide;
+mod deploy;
 mod findings;
 mod foresee;
 mod group;
@@ -44,8 +45,12 @@ pub use self::{
         analysis::pipeline_label,
         backup::{drop_saved_status, refuse_saved_status},
     },
+    deploy::Choice,
     findings::ClosedGate,
-    foresee::{RollbackForecast, foresee_rollback, foresee_update},
+    foresee::{
+        DeployForecast, RollbackForecast, foresee_deploy, foresee_rollback, foresee_update,
+        why_request_is_closed,
+    },
     output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
@@ -94,6 +99,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
 
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
     let idle_step = delete_pod
+        .or_else(|| deploy::end_earlier_hold(&target))
         .or_else(|| update_annotations(&target, &plan))
         .or(plan.idle_step)
         .or_else(|| hold_log::next_write(&target));

@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target_view::Target};
 use crate::{
+    deploy::Chosen,
     digests::Digests,
     history::{APPLICATION_REVISION, Began, Cause, causes_annotation},
     image::ImageRef,
@@ -102,6 +103,12 @@ fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, Strin
     // The annotation `held` holds the copy of the workload's settings.
     if let Some(copy) = target.saved_settings.first_copy() {
         annotations.insert(prefix.key(AnnotationKey::Held), copy);
+    }
+
+    // A member that joins a group must follow the same kind of tags as the others.
+    if let Some(chosen) = target.choice_of(tag) {
+        let before_any_run = Chosen { ordinal: 0, ..chosen.clone() };
+        annotations.insert(prefix.key(AnnotationKey::Chosen), before_any_run.to_annotation());
     }
 
     // Guess why the first activation will begin. The guess is right for an update and a baseline.

@@ -387,6 +387,7 @@ impl<'a> SavedSettings<'a> {
             by: "Belay".to_owned(),
             time: self.now,
             reason: Some(reason),
+            request: None,
         })
     }
 

@@ -238,8 +238,8 @@ impl Gates<'_> {
         {
             let later = if times.is_some() { ", though it was published later" } else { "" };
             let message = format!(
-                "only its commit differs from {tag}, which runs{later}; to run it, set the image \
-                 yourself"
+                "only its commit differs from {tag}, which runs{later}; to run it, deploy it by \
+                 its name"
             );
             return Some(lower(&message).with_concern(Concern::MayBeNewer));
         }
@@ -276,8 +276,8 @@ impl Gates<'_> {
 
         let (sorts, published) = if is_later { ("below", "later") } else { ("above", "earlier") };
         let message = format!(
-            "it sorts {sorts} {}, which runs, but was published {published}; to run it, set the \
-             image yourself",
+            "it sorts {sorts} {}, which runs, but was published {published}; to run it, deploy \
+             it by its name",
             self.running_tag()
         );
         // A prerelease does not follow a final release of the same version, so it needs no note.

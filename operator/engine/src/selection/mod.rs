@@ -14,7 +14,7 @@ mod shape;
 mod shortlist;
 mod update;
 
-use belay_api::{gates::WaitReason, target::Gate};
+use belay_api::{gates::WaitReason, limits, target::Gate};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -155,7 +155,8 @@ pub struct Selection {
     pub behind_hold: Vec<VersionId>,
 }
 
-/// A candidate that has passed the gates of [`select`]. No other code can build one.
+/// A candidate that has passed the gates of [`select`], or that a person has named. No other code
+/// can build one.
 pub(crate) struct Selected(Candidate);
 
 impl Selected {
@@ -201,6 +202,21 @@ impl Selection {
 
     pub fn chosen(&self) -> Option<&Candidate> {
         self.candidates.get(self.choice?)
+    }
+
+    /// Puts the version that a person has named in place of the chosen one.
+    pub(crate) fn overrule(&mut self, named: Candidate) {
+        self.candidates.retain(|candidate| candidate.tag != named.tag);
+        for passed in self.candidates.iter_mut().filter(|candidate| candidate.gate.is_none()) {
+            passed.gate = Some(Gate::Outranked);
+            passed.message = format!("a person has chosen {}", named.tag);
+        }
+
+        self.candidates.insert(0, named);
+        self.candidates.truncate(limits::CANDIDATES);
+        self.choice = Some(0);
+        self.fallbacks.clear();
+        self.obstacle = None;
     }
 
     pub(crate) fn selected(&self) -> Option<Selected> {

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{Release, annotations::AnnotationKey};
+use belay_api::{Release, annotations::AnnotationKey, release::ContainerImage};
 use jiff::Timestamp;
 
 use super::{ListedVersion, RunningImage, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
+    deploy::{Chosen, DeployRequest},
     group::Group,
     history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
@@ -160,16 +161,23 @@ impl SourceQuery {
         let query = match &target.repo {
             Source::Github(repo) => {
                 let annotated = workload.annotation(&settings.prefix, AnnotationKey::Release);
-                let wanted =
+                let mut wanted =
                     wanted_releases(releases, live_image, annotated, &target, || latest(repo), now);
+                if let Some(request) = DeployRequest::from_workload(workload, &settings.prefix)
+                    && request.refusal().is_none()
+                    && now < request.expires()
+                    && !wanted.needs_all_pages
+                {
+                    wanted.tags.extend(guess_release_tags(&request.tag, &target));
+                    wanted.tags.insert(request.tag);
+                }
                 Self::Releases(ReleaseQuery { repo: repo.clone(), wanted })
             }
             Source::Registry(repository) => {
-                let image = applied_image(releases, live_image).parse::<ImageRef>().ok();
-                let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
+                let tag = followed_tag(releases, live_image, settings).unwrap_or_default();
                 Self::Tags(TagQuery {
                     repository: repository.clone(),
-                    filter: TagFilter::new(&target, tag),
+                    filter: TagFilter::new(&target, &tag),
                     fixed_tag: None,
                 })
             }
@@ -234,24 +242,29 @@ fn unexplained_tag(running: RunningImage<'_>) -> Option<&str> {
     if running.release_tag.is_none() { running.image_tag } else { None }
 }
 
-/// `live_image` as Belay wrote it. Admission may have replaced its tag with a digest.
-fn applied_image<'i, 'r: 'i>(
+/// The tag that later ones must resemble. It is that of `live_image` as Belay wrote it, because
+/// admission may have replaced the tag with a digest, or the tag that a chosen version counts as.
+fn followed_tag<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
-    live_image: &'i str,
-) -> &'i str {
-    let statuses = releases.into_iter().filter_map(|release| release.status.as_ref());
-    let applied = statuses.filter_map(|status| {
-        let image =
-            status.images.iter().find(|image| image.stored.as_deref() == Some(live_image))?;
-        let last_start = status.activations.last().map(|last| last.start_time.0);
-        Some((last_start, image.asked.as_str()))
+    live_image: &str,
+    settings: &Settings,
+) -> Option<String> {
+    let applied = releases.into_iter().filter_map(|release| {
+        let is_live =
+            |image: &&ContainerImage| image.stored.as_ref().unwrap_or(&image.asked) == live_image;
+        Some((release, images(release).iter().find(is_live)?.asked.as_str()))
+    });
+    // If several Releases have this image, the one that ran last wins.
+    let last = applied.max_by_key(|(release, image)| {
+        (last_activation(release).map(|last| last.start_time.0), *image)
     });
 
-    // If several Releases have this image, the one that ran last wins.
-    match applied.max() {
-        Some((_, image)) => image,
-        None => live_image,
+    let chosen = last.and_then(|(release, _)| Chosen::from_release(release, &settings.prefix));
+    if let Some(tags) = chosen.and_then(|chosen| chosen.counts_as) {
+        return Some(tags.image_tag);
     }
+    let image = last.map_or(live_image, |(_, image)| image);
+    Some(image.parse::<ImageRef>().ok()?.tag()?.to_owned())
 }
 
 /// The release tags that a target's Releases record.

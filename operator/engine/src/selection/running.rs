@@ -131,6 +131,11 @@ impl RunningVersion {
         Self { tag: tag.map(ToOwned::to_owned), rank, is_marked_prerelease, form, shape: None }
     }
 
+    /// Whether a release is of the kind that can follow the running one, whatever its number.
+    pub(crate) fn is_like(&self, release: &ListedVersion, settings: &TargetSettings) -> bool {
+        self.mismatch(release, settings).is_none()
+    }
+
     /// Why a release cannot follow the running one, if it cannot.
     pub(super) fn mismatch(
         &self,

@@ -425,6 +425,7 @@ fn absurd_numbers_cause_no_panic() {
                     let facts = numbers(wanted, replicas, updated, replicas);
                     let terms = RolloutLimits {
                         applied_at: now,
+                        pods_since: now,
                         deadline: Duration::from_secs(u64::MAX),
                         bake: Duration::from_secs(u64::MAX),
                         early_failure_after: Duration::from_secs(u64::MAX),

@@ -23,6 +23,7 @@ pub(crate) fn terms() -> RolloutLimits {
         awaits_autoscaling: false,
         autoscaling_timeout: Duration::from_secs(0),
         applied_at: at(0),
+        pods_since: at(0),
         deadline: Duration::from_secs(600),
         bake: Duration::from_secs(60),
         early_failure_after: Duration::from_secs(30),

@@ -122,6 +122,16 @@ fn outage_in_the_bake(shop: &mut Namespace) {
     shop.have_outage(Outage::Crash, 300).unwrap();
 }
 
+fn chosen_versions(shop: &mut Namespace) {
+    shop.push_image("1.0.0-hotfix");
+    shop.push_image("1.0.5");
+    for tag in ["1.0.0-hotfix", "1.0.5"] {
+        let is_forced = false;
+        shop.deploy(0, tag, is_forced);
+        shop.work(HOUR).unwrap();
+    }
+}
+
 fn scale_up(shop: &mut Namespace) {
     shop.publish(NEW);
     shop.work(HOUR).unwrap();
@@ -136,6 +146,7 @@ fn scale_up(shop: &mut Namespace) {
 #[case("full_cluster", full_cluster)]
 #[case("pull_limit", pull_limit)]
 #[case("outage_in_the_bake", outage_in_the_bake)]
+#[case("chosen_versions", chosen_versions)]
 #[case("scale_up", scale_up)]
 fn each_turn_of_events_is_told_once(#[case] name: &str, #[case] story: fn(&mut Namespace)) {
     let [single, group] = [single(), group()].map(|mut shop| {

@@ -67,7 +67,7 @@ impl Group {
         Self::migrating_with(|_| {})
     }
 
-    fn migrating_with(change: fn(&mut World)) -> Self {
+    pub(crate) fn migrating_with(change: fn(&mut World)) -> Self {
         let mut group = Self::with(|member| {
             change(member);
             member.settings.migrations = true;
@@ -78,13 +78,13 @@ impl Group {
     }
 
     /// Lets the migration start and end, and the group react.
-    fn migrate(&mut self, succeeds: bool) -> Result<(), String> {
+    pub(crate) fn migrate(&mut self, succeeds: bool) -> Result<(), String> {
         self.work(10)?;
         self.end_jobs(succeeds);
         self.work(200).map(drop)
     }
 
-    fn versions(&self) -> Vec<&str> {
+    pub(crate) fn versions(&self) -> Vec<&str> {
         self.members.iter().map(version).collect()
     }
 

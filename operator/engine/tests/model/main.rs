@@ -15,6 +15,7 @@ mod accidents;
 mod actors;
 mod chat;
 mod cuts;
+mod deploy;
 mod deployment;
 mod digests;
 #[path = "../common/events.rs"]
@@ -93,6 +94,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "block RolledBackByHelm",
     "block RolledBackByPerson",
     "block RolloutFailed",
+    "deploy",
     "gate Blocked",
     "gate InFlight",
     "gate WaitingForImage",

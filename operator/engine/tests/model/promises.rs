@@ -19,6 +19,7 @@ use belay_engine::{
 };
 
 use crate::{
+    deploy::PersonsChoice,
     namespace::Namespace,
     rules::{block, last, tag, verdict},
     world::{US, World, at, image, number_of},
@@ -74,6 +75,8 @@ pub(crate) struct Past {
     /// The approvals that no attempt has used, and whether each also applies outside a window.
     pub(crate) approved: BTreeMap<String, bool>,
     pub(crate) rejected: BTreeSet<String>,
+    /// The version that a person has named with `deploy`, until it runs.
+    pub(crate) chosen: Option<PersonsChoice>,
 }
 
 /// Why the operator applies an image.
@@ -320,11 +323,21 @@ impl Namespace {
                         && peer.annotation("adopt").is_none())
         };
         let is_allowed = |peer: &World| peer.annotation("allow").is_some();
+        let choice = member.choice_of(version);
+        let is_forced = choice.is_some_and(|choice| choice.is_forced);
+        let is_held = |peer: &World| {
+            peer.annotation("hold").is_some() && (choice.is_none() || !peer.is_held_by_deploy())
+        };
         let obstacles = [
-            (self.group(index).any(|peer| peer.annotation("hold").is_some()), "a member is held"),
-            (self.group(index).any(|peer| peer.past.rejected.contains(version)), "it is rejected"),
+            (!is_forced && self.group(index).any(is_held), "a member is held"),
             (
-                member.annotation("range") == Some("^1") && !version.starts_with("1."),
+                !is_forced && self.group(index).any(|peer| peer.past.rejected.contains(version)),
+                "it is rejected",
+            ),
+            (
+                member.annotation("range") == Some("^1")
+                    && !version.starts_with("1.")
+                    && choice.is_none(),
                 "it is out of range",
             ),
             (self.peers(index).any(has_failed), "it has failed on a member"),
@@ -332,7 +345,8 @@ impl Namespace {
                 self.peers(index)
                     .any(|peer| peer.blocks(version) && !is_allowed(peer) && !peer.runs(version))
                     && !self.peers(index).any(|peer| peer.runs(version))
-                    && !(member.fixed_tag.is_some() && self.has_two_names(index, version)),
+                    && !(member.fixed_tag.is_some() && self.has_two_names(index, version))
+                    && !is_forced,
                 "a member has blocked it",
             ),
             (
@@ -365,8 +379,10 @@ impl Namespace {
         let approvals = || self.group(index).filter_map(|peer| peer.past.approved.get(version));
         let is_proven = self.group(index).any(|peer| peer.past.updated_to.contains(version))
             || member.past.ran.contains(version) && member.fixed_tag.is_none();
-        if self.is_frozen {
+        if self.is_frozen && !is_forced {
             Err("the namespace is frozen")
+        } else if choice.is_some() {
+            Ok(())
         } else if member.needs_approval(version) && approvals().next().is_none() {
             Err("nobody has approved it")
         } else if member.annotation("window").is_some()
@@ -439,6 +455,9 @@ impl Namespace {
 
         member.past.applied = Some((version.clone(), kind));
         if kind == ApplyKind::Update {
+            if member.choice_of(&version).is_some() {
+                member.cover("deploy");
+            }
             member.past.updated_to.insert(version.clone());
             let uid = member.deployment.uid();
             self.begin(index, &version).insert(uid);
@@ -540,6 +559,7 @@ impl Namespace {
         let left = match (kind, place) {
             (ApplyKind::Update, _) => {
                 past.approved.remove(version);
+                past.chosen.take_if(|choice| choice.version == version);
                 past.history.retain(|entry| entry != version);
                 Vec::new()
             }

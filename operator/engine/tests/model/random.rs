@@ -126,6 +126,8 @@ pub(crate) struct Sequence {
     trouble: Option<Rng>,
     /// Draws the upgrades that a pipeline undoes.
     pub(crate) pipeline: Rng,
+    /// Draws the versions that people choose, in a quarter of the sequences.
+    choices: Option<Rng>,
     approval: &'static str,
     is_verbose: bool,
     /// Whether people, tools and faults also disturb single workloads, which often stops the whole
@@ -181,6 +183,8 @@ impl Sequence {
             rng,
             trouble,
             pipeline,
+            choices: (!is_calm && matches!(seed % 8, 1 | 3))
+                .then(|| Rng::new(seed.rotate_left(16))),
             approval,
             is_verbose,
             is_rough,
@@ -334,7 +338,22 @@ impl Sequence {
             48 => self.refuse_writes(index),
             _ => self.shop.members[index].disturb(),
         }
+        self.maybe_deploy()?;
         self.maybe_trouble(30)
+    }
+
+    /// Now and then, a person names a version, which need not exist.
+    fn maybe_deploy(&mut self) -> Result<(), String> {
+        let Some(rng) = &mut self.choices else { return Ok(()) };
+        if rng.roll(5) != 0 {
+            return Ok(());
+        }
+
+        let index = rng.roll(self.shop.members.len());
+        let pushed = self.shop.members[index].pushed.keys().nth_back(rng.roll(3)).cloned();
+        let version = pushed.unwrap_or_else(|| (*rng.pick(&VERSIONS)).to_owned());
+        self.shop.deploy(index, &version, rng.roll(2) == 0);
+        self.shop.work(*rng.pick(&[0, 20, 150])).map(drop)
     }
 
     /// How much longer a rollout and its bake take than in a calm sequence.

@@ -152,7 +152,8 @@ impl World {
             live.as_ref().zip(version_of(image)).is_some_and(|(live, new)| {
                 // A version that ran before it was published is named after its image's tag.
                 let names = [self.tag_of(&live.to_string()), live.to_string()];
-                new < *live && !names.iter().any(|name| self.is_refused(name, Some(live)))
+                live.has_higher_numbers_than(&new)
+                    && !names.iter().any(|name| self.is_refused(name, Some(live)))
             })
         };
         if self.fixed_tag.is_none() && deployment.containers.iter().all(is_lower) {
@@ -220,6 +221,13 @@ impl World {
         let tag = tag(release);
         // `main` is an image that a person has set, and no version.
         if self.annotation("allow") == Some(tag) || tag == "main" {
+            return Ok(());
+        }
+
+        if number(release)
+            .and_then(|version| self.choice_of(&version))
+            .is_some_and(|choice| choice.is_forced)
+        {
             return Ok(());
         }
 

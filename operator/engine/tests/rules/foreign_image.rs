@@ -667,3 +667,45 @@ fn an_apply_keeps_the_order_of_the_pod() {
     let names: Vec<_> = intent.images.iter().map(|image| image.container.to_string()).collect();
     assert_eq!(names, ["app", "timer", "worker"]);
 }
+
+/// The target was installed with `kubectl apply` at 1.0.0, and Belay has just updated it twice.
+fn from_a_file(manager: &str, applies: bool) -> Case {
+    let mut case = Case::bare("1.0.0");
+    case.workload().containers[0].owners = vec![held_by(manager, applies, case.now)];
+    for tag in ["v1.0.0", "v1.1.0", "v1.2.0"] {
+        case.publish(tag);
+        case.work(200);
+    }
+    assert_eq!(case.live(), image("1.2.0"));
+    case
+}
+
+#[rstest]
+fn applying_an_unchanged_file_chooses_nothing(
+    #[values(("kubectl-client-side-apply", false), ("kubectl", true))] writer: (&str, bool),
+) {
+    let (manager, applies) = writer;
+    let mut case = from_a_file(manager, applies);
+    for _ in 0..3 {
+        case.write(manager, applies, &image("1.0.0"));
+        case.work(2);
+        assert_eq!((case.live(), case.status().blocked.len()), (image("1.2.0"), 0));
+        case.work(200);
+    }
+
+    case.write(manager, applies, &image("1.0.0"));
+    case.work(200);
+    assert_eq!(case.stalled().as_deref(), Some("TugOfWar"));
+}
+
+#[test]
+fn lowering_the_image_in_a_file_is_a_rollback_and_not_by_helm() {
+    let manager = "kubectl-client-side-apply";
+    let mut case = from_a_file(manager, false);
+
+    case.write(manager, false, &image("1.1.0"));
+    case.work(HOUR);
+
+    assert_eq!(case.live(), image("1.1.0"));
+    assert_eq!(case.status().blocked[0].reason.known(), Some(BlockedReason::RolledBackByPerson));
+}

@@ -31,6 +31,8 @@ pub enum NextStep {
     Approve,
     /// Approves a version, and does not wait for its window.
     ApproveNow,
+    /// Deploys a version that a person names.
+    Deploy,
     /// Rejects a version.
     Reject,
     /// Goes back to the last healthy version.
@@ -74,6 +76,7 @@ impl NextStep {
             Self::Allow => "kubectl release resume {t} --allow TAG",
             Self::Approve => "kubectl release approve {t} TAG",
             Self::ApproveNow => "kubectl release approve {t} TAG --now",
+            Self::Deploy => "kubectl release deploy {t} TAG",
             Self::Reject => "kubectl release reject {t} TAG",
             Self::RollBack => "kubectl release rollback {t}",
             Self::RollBackToHeld => "kubectl release rollback {t} --to TAG",

@@ -17,6 +17,7 @@ use crate::{
         approve::ApproveArgs,
         completion::args::{CompleteArgs, CompletionArgs},
         dashboard::args::DashboardArgs,
+        deploy::args::DeployArgs,
         doctor::args::DoctorArgs,
         history::args::HistoryArgs,
         hold::HoldArgs,
@@ -40,6 +41,7 @@ Read:
   owners       show which field manager owns each field of an object
   dashboard    serve a web page on this machine that shows the targets and acts on them
 Change:
+  deploy       roll out a version that you name, such as a hotfix
   rollback     return a target to an earlier version
   hold         stop the updates of a target, or freeze a whole namespace
   resume       end a hold, or allow a blocked version again
@@ -97,6 +99,8 @@ pub enum Verb {
     /// List the versions that a target has run, or show one timeline of all targets
     #[command(alias = "hist")]
     History(HistoryArgs),
+    /// Roll out a version that you name, with the migration, bake time and rollback of any update
+    Deploy(DeployArgs),
     /// Return a target to an earlier version, after showing the plan and asking you to confirm it
     #[command(alias = "undo")]
     Rollback(RollbackArgs),

@@ -7,6 +7,7 @@ use belay_api::{
 };
 use belay_engine::{
     approval::Approved,
+    deploy::Chosen,
     history::{self, activations, revision},
     hold::HoldRecord,
     hold_log::LoggedHold,
@@ -99,6 +100,10 @@ impl TimelineRow {
             Self { version, ..Self::from_hold(namespace, Some(target), record, hold.start) }
         };
         Some(Self { until, by: hold.by, note: hold.reason, ..row })
+    }
+
+    pub fn is_hold(&self) -> bool {
+        matches!(self.event, HELD | FROZEN)
     }
 
     fn is_freeze(&self) -> bool {
@@ -218,6 +223,8 @@ fn activation_rows(
     let approval = Approved::from_release(release, prefix);
     // An approval is for one activation, which it names by its number.
     let approval = approval.filter(|approval| approval.ordinal == activation.ordinal);
+    let chosen =
+        Chosen::from_release(release, prefix).filter(|chosen| chosen.ordinal == activation.ordinal);
     let start = TimelineRow {
         time: activation.start_time.0,
         until: None,
@@ -226,7 +233,10 @@ fn activation_rows(
         event: DEPLOYED,
         version: Some(history::tag(release).to_owned()),
         by: activation.initiator.clone(),
-        note: approval.map(|approval| format!("approved by {}", approval.by)),
+        note: match chosen {
+            Some(chosen) => chosen.reason,
+            None => approval.map(|approval| format!("approved by {}", approval.by)),
+        },
         url: revision(release).and_then(|revision| revision.metadata.as_ref()?.url.clone()),
         object: format!("release.belay.dev/{}", release.name_any()),
     };

@@ -92,7 +92,13 @@ async fn hold_target(
     };
 
     // A new reason must be recorded even if the hold itself stays the same.
-    if target.annotation(AnnotationKey::Hold) == Some(&value) && args.reason.is_none() {
+    // A hold that `deploy` has set must become the user's, or the next `deploy` would end it.
+    let is_from_deploy =
+        target.live.hold_record(&target.prefix).is_some_and(|record| record.request.is_some());
+    if target.annotation(AnnotationKey::Hold) == Some(&value)
+        && !is_from_deploy
+        && args.reason.is_none()
+    {
         let state =
             if value == HOLD_WITHOUT_TAG { "held".to_owned() } else { format!("held at {value}") };
         session.out.print_note(format!("unchanged: {name} is {state}"))?;
@@ -135,7 +141,7 @@ fn print_notes(
             hint = target.version_command(NextStep::RollBackToHeld, value);
         } else {
             session.out.print_note(format!(
-                "note: no rollback can go to {value}; to run it, set the image yourself"
+                "note: no rollback can go to {value}; `deploy` runs a version that has never run"
             ))?;
         }
     }

@@ -42,6 +42,7 @@ pub(super) async fn build_hold_record(
         by: look_up_user(cluster, session).await,
         time: now.round(jiff::Unit::Second).unwrap_or(now),
         reason: reason.map(str::to_owned),
+        request: None,
     };
     record.to_annotation()
 }

@@ -74,6 +74,7 @@ fn target_names(verb: &mut Verb) -> Vec<&mut String> {
         Verb::Hold(args) => args.name.iter_mut().collect(),
         Verb::Resume(args) => args.name.iter_mut().collect(),
         Verb::Approve(args) => vec![&mut args.name],
+        Verb::Deploy(args) => vec![&mut args.name],
         Verb::Reject(args) => vec![&mut args.name],
         Verb::Adopt(args) => vec![&mut args.name],
         Verb::Why(args) => vec![&mut args.name],

@@ -154,7 +154,7 @@ async fn a_hook_that_helm_3_hides_is_found_in_the_record() -> Result<()> {
     scene.roll("1.1.0").await?;
     let skew =
         "the hook Job migrate runs registry.example/web:1.0.0 while Deployment web runs 1.1.0";
-    has(&doctor().await?, &[skew, "the post-renderer prevents that", "2 warnings"])?;
+    has(&doctor().await?, &[skew, "the post-renderer keeps", "2 warnings"])?;
     scene.helm(Major::Three, "upgrade", VALUES).await?.ok()?;
     has(&doctor().await?, &["RL302", skew, "belay-image", "2 warnings"])?;
     scene.helm(Major::Four, "upgrade", VALUES).await?.ok()?;

@@ -39,6 +39,7 @@ impl Deadline {
         RolloutLimits {
             is_rollback: false,
             applied_at: rollout.applied.time,
+            pods_since: rollout.applied.time,
             deadline: Duration::from_secs(deadline),
             bake: Duration::from_secs(60),
             early_failure_after: Duration::from_secs(fast),

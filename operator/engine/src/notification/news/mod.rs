@@ -18,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use super::{Event, EventKind, GithubSite};
 use crate::{
     annotations::annotation,
+    deploy::Chosen,
     group::Group,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
     migration::{has_succeeded, newer_schema_warning},
@@ -72,8 +73,18 @@ impl NotifiedTarget<'_> {
             advice: None,
             next: self.command_for_details(kind),
             release_notes: None,
+            chosen_by: self.chosen_by(kind, from, to),
             situation: self.situation(kind, from, to),
         }
+    }
+
+    fn chosen_by(&self, kind: EventKind, from: Option<&str>, to: Option<&str>) -> Option<String> {
+        let version = match kind {
+            EventKind::Succeeded | EventKind::Failed | EventKind::Crashing => to,
+            EventKind::RolledBack => from,
+            _ => None,
+        };
+        Some(Chosen::for_last_run(self.release_of(version)?, &self.settings.prefix)?.by)
     }
 
     /// An event that concerns only the `running` version, so that it has no `to`.

@@ -13,8 +13,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, clip_cause, has_reason, rollback::stated_reason};
 use crate::{
-    advice::{Explanation, Placeholders, failure},
-    annotations::{annotation, is_helm},
+    advice::{AFTER_KUBECTL_APPLY, Explanation, Placeholders, failure},
+    annotations::{annotation, is_helm, is_kubectl},
     approval::pinned_images,
     history::{
         self, Began, activations, began, changed_by, condition, excuse, from_release_name,
@@ -162,7 +162,10 @@ impl NotifiedTarget<'_> {
         let Some(last) = last_activation(release) else { return clip_cause(&block.message) };
 
         match (block.reason.parse().ok()?, excuse(release)) {
-            (BlockedReason::RolledBackByHelm, _) => self.describe_put_back("Helm", release),
+            (BlockedReason::RolledBackByHelm, _) => {
+                let tool = last.changed_by().filter(|manager| !is_helm(manager));
+                self.describe_put_back(tool.unwrap_or("Helm"), release)
+            }
             (BlockedReason::RolledBackByPerson, _) => {
                 self.describe_put_back(last.changed_by().unwrap_or("a person"), release)
             }
@@ -208,12 +211,13 @@ impl NotifiedTarget<'_> {
         Some(self.advise(event, &TargetStatus::default(), steps))
     }
 
-    /// Announces that Belay has put a version back after Helm replaced it. Whoever ran Helm may
+    /// Announces that Belay has put a version back after a tool replaced it. Whoever ran that may
     /// have meant to go back, and must learn how to do that. It is not the next step, because the
     /// target is healthy.
     fn restore_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let [.., replaced, run] = activations(after) else { return None };
-        let manager = changed_by(after, replaced).filter(|manager| is_helm(manager))?;
+        let manager = changed_by(after, replaced)
+            .filter(|manager| is_helm(manager) || is_kubectl(manager))?;
         let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
         let is_put_back = matches!(began(after, run), Began::Repair | Began::Restore);
         if !is_new || !is_put_back {
@@ -222,7 +226,11 @@ impl NotifiedTarget<'_> {
 
         let active = condition(after, "Active")?;
         let from_version = None;
-        let advice = "if you meant to go back, use `kubectl release rollback` instead of Helm";
+        let advice = if is_helm(&manager) {
+            "if you meant to go back, use `kubectl release rollback` instead of Helm"
+        } else {
+            AFTER_KUBECTL_APPLY
+        };
         Some(Event {
             cause: clip_cause(&format!("{manager} replaced the image")),
             advice: Some(advice.to_owned()),

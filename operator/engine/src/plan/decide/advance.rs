@@ -14,11 +14,13 @@ use jiff::{SignedDuration, Timestamp};
 use super::{denied, failure::failed_rollback, foreign_rollout, select};
 use crate::{
     breaker,
+    deploy::DeployRequest,
     image::ImageRef,
     judge::RolloutState,
     message::Message,
     observed::Accuracy,
     plan::{
+        deploy,
         findings::{ClosedGate, Findings, Stall},
         group,
         rollout::Rollout,
@@ -62,9 +64,14 @@ struct MissingVariant {
 /// Selects the best candidate and checks this module's gates for it.
 pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Updates {
     let foreign_rollout = foreign_rollout::check(target, rollout, findings);
-    let Some(selection) = select::run_selection(target, findings) else {
+    let Some(mut selection) = select::run_selection(target, findings) else {
         return Updates::default();
     };
+    if let Some(named) = deploy::accepted_candidate(target) {
+        selection.overrule(named);
+        let expires = target.request.as_ref().map(DeployRequest::expires);
+        findings.wake_if_set(expires.filter(|expires| target.now < *expires));
+    }
     select::report(&selection, findings);
     select::report_wait(target, &selection, findings);
     select::poll_overdue_images(target, &selection, findings);
@@ -175,7 +182,8 @@ fn is_allowed(target: &Target<'_>, candidate: &Candidate) -> bool {
 
 fn failed_elsewhere_gate(target: &Target<'_>, candidate: &Candidate) -> Option<ClosedGate> {
     let has_failed = target.neighbours.failed_elsewhere.iter().any(|tag| *tag == candidate.tag);
-    if !has_failed || is_allowed(target, candidate) {
+    let is_forced = deploy::accepted_for(target, candidate).is_some_and(|request| request.force);
+    if !has_failed || is_allowed(target, candidate) || is_forced {
         return None;
     }
 
@@ -185,7 +193,7 @@ fn failed_elsewhere_gate(target: &Target<'_>, candidate: &Candidate) -> Option<C
 
 /// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is
 /// paused.
-fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
+pub(crate) fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     let is_rolling =
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
 
@@ -223,7 +231,12 @@ pub(super) fn check_gates(
         ));
     }
 
-    let is_allowed = is_allowed(target, candidate);
+    let request = deploy::accepted_for(target, candidate);
+    if let Some(gate) = request.and_then(|request| deploy::later_hold(target, request)) {
+        return Some(gate);
+    }
+
+    let is_allowed = request.is_some() || is_allowed(target, candidate);
     // One command must be enough for a whole group.
     let mut peers = target.peers.iter().filter_map(|peer| peer.settings);
     let is_allowed_by_peer = peers.any(|peer| peer.allow.as_deref() == Some(&candidate.tag));

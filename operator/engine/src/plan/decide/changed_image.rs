@@ -16,7 +16,8 @@ use super::{
     meaning::{ForeignChange, Meaning, Method},
 };
 use crate::{
-    annotations::is_helm,
+    advice::AFTER_KUBECTL_APPLY,
+    annotations::{is_helm, is_kubectl},
     history::{has_failed, is_known_to_fail, tag},
     message::Message,
     plan::{
@@ -122,7 +123,12 @@ fn repair<'a>(
         findings.show_progress(Progress::ImageReverted, message);
     }
 
-    let is_due = is_certain || is_repair_due(target, replaced, manager, findings);
+    // The old version starts to roll out meanwhile, so the repair of a file's image does not wait.
+    let is_due = if change.method == Method::UnchangedFile {
+        record_revert(target, replaced, manager, DAY, findings).is_some()
+    } else {
+        is_certain || is_repair_due(target, replaced, manager, findings)
+    };
     // Like an update, a repair waits while the workload is paused.
     if !is_due || target.workload.rollout.paused {
         return Continue(ChangeOutcome::Contested);
@@ -155,9 +161,10 @@ fn block_and_accept<'a>(
         return Continue(ChangeOutcome::Contested);
     }
 
-    let reason = match change.method {
-        Method::Tool => BlockedReason::RolledBackByHelm,
-        Method::Undo | Method::Edit => BlockedReason::RolledBackByPerson,
+    let reason = if change.method == Method::Tool && !is_kubectl(change.manager) {
+        BlockedReason::RolledBackByHelm
+    } else {
+        BlockedReason::RolledBackByPerson
     };
     decide_to_write(target.block_down_to(release, activation.ordinal, &to, reason))?;
     accept(target, change, findings)
@@ -204,7 +211,12 @@ fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
 }
 
 fn describe_revert(target: &Target<'_>, manager: &str) -> String {
-    format!("{manager} put {} back; a post-renderer would keep the image", target.live_image())
+    let advice = if is_kubectl(manager) {
+        AFTER_KUBECTL_APPLY
+    } else {
+        "a post-renderer would keep the image"
+    };
+    format!("{manager} put {} back; {advice}", target.live_image())
 }
 
 /// Whether the delay before a repair is over. It doubles with each revert in the last 24 hours.
@@ -242,7 +254,7 @@ fn accept<'a>(
         return Continue(ChangeOutcome::Undo { manager });
     }
     // With the annotation `adopt`, which `resume` writes, a person has let updates continue.
-    if method == Method::Tool || !target.adopted_managers().is_empty() {
+    if method != Method::Edit || !target.adopted_managers().is_empty() {
         return Continue(ChangeOutcome::Accepted);
     }
 

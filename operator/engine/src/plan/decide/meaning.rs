@@ -20,6 +20,9 @@ use crate::{
     version::Rank,
 };
 
+/// The field manager of `kubectl apply` without `--server-side`.
+const CLIENT_SIDE_APPLY: &str = "kubectl-client-side-apply";
+
 /// What somebody meant by writing an image.
 pub(super) enum Meaning<'a> {
     /// Nobody meant to change the version. That is certain if the post-renderer's mark says so, or
@@ -47,6 +50,8 @@ pub(super) struct ForeignChange<'a> {
 pub(super) enum Method {
     /// Helm, or another tool whose image Belay may replace.
     Tool,
+    /// `kubectl apply` of a file in which nobody has changed the image.
+    UnchangedFile,
     /// `kubectl rollout undo`.
     Undo,
     /// Any other write by a person, such as `kubectl set image`.
@@ -64,6 +69,15 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     };
 
     let owners = target.other_owners();
+    if let [owner] = owners[..]
+        && is_from_unchanged_file(target, owner)
+    {
+        let replaced = unrepaired_release(target, &replaced).unwrap_or(replaced);
+        let change =
+            ForeignChange { replaced, manager: &owner.manager, method: Method::UnchangedFile };
+        return Some(Meaning::Accident { change, is_certain: false });
+    }
+
     // A manifest that names the bare tag, which is the fixed tag without a digest, says nothing
     // about which digest anybody wants.
     let is_tool = |owner: &FieldOwner| {
@@ -79,6 +93,30 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     } else {
         interpret_person(target, replaced, UNKNOWN_MANAGER)
     })
+}
+
+/// Whether `kubectl apply` has written the image, and the version is the one that it deployed last.
+fn is_from_unchanged_file(target: &Target<'_>, owner: &FieldOwner) -> bool {
+    let is_apply =
+        owner.is_kubectl_apply() || (owner.manager == CLIENT_SIDE_APPLY && !owner.applies);
+    if !is_apply || target.runs_bare_tag() {
+        return false;
+    }
+
+    let writers = [owner.manager.as_str(), CLIENT_SIDE_APPLY, "kubectl-create"];
+    let runs = target
+        .releases()
+        .flat_map(|release| activations(release).iter().map(move |run| (release, run)));
+    let from_files = runs.filter(|(_, run)| {
+        run.end_time.is_some()
+            && run.initiator.as_deref().is_some_and(|initiator| writers.contains(&initiator))
+    });
+    let last = from_files.max_by_key(|(_, run)| (&run.start_time, &run.end_time));
+    last.is_some_and(|(release, _)| target.history.is_active(release))
+        && target.last_active().is_some_and(|replaced| {
+            last_activation(replaced)
+                .is_some_and(|run| target.history.began(replaced, run) != Began::Other)
+        })
 }
 
 /// Whether the workload still has the image that it was created with, or had when Belay first saw

@@ -14,6 +14,7 @@ mod failure;
 mod foreign_rollout;
 mod meaning;
 mod pin;
+mod request;
 mod restore;
 mod rollback;
 mod select;
@@ -24,13 +25,14 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{Release, Rollback};
 
 pub(super) use self::{
-    advance::{Cleared, Updates, check_concurrency, gate_after_selection},
+    advance::{Cleared, Updates, check_concurrency, gate_after_selection, why_in_flight},
     failure::policy_steps,
     select::preview,
 };
 use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};
 use super::{
     Step,
+    deploy::Choice,
     findings::{Findings, Stall, gitops_message},
     group,
     rollout::Rollout,
@@ -52,6 +54,8 @@ pub(super) enum Decision<'a> {
     },
     /// Write a version that has run already.
     Apply(Reapply, &'a Release),
+    /// Accept the request of `deploy`, if the registry has its images.
+    Accept(Box<Choice>),
     /// Go forward to a newer version, if one may start.
     Advance {
         updates: Updates,
@@ -138,6 +142,8 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     if may_move && let Some(active) = rebuild::release_to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }
+    request::answer(target, may_move, findings)?;
+
     // An invalid `approval` or `window` stops only updates, so it is checked after the rollbacks
     // and repairs.
     if !may_move || !target.settings.gate_problems.is_empty() {
@@ -166,6 +172,7 @@ impl Decision<'_> {
         match self {
             Self::Stay | Self::Write(_) | Self::AwaitLookup => Vec::new(),
             Self::RollBack { to, .. } | Self::Apply(_, to) => vec![name(to).to_owned()],
+            Self::Accept(choice) => vec![target.release_name(&choice.candidate.tag)],
             Self::Advance { updates, .. } => {
                 let cleared = updates.cleared.as_deref().map(Cleared::candidate);
                 let candidates = cleared.into_iter().chain(&updates.waiting);

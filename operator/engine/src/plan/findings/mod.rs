@@ -240,6 +240,11 @@ impl Findings {
         self.conclusions.selection.candidates.iter().find(|candidate| candidate.tag == tag)?.gate
     }
 
+    /// The gate at which a stage after selection has stopped a candidate.
+    pub(crate) fn closed_gate(&self, tag: &str) -> Option<&ClosedGate> {
+        self.conclusions.gates.get(tag)
+    }
+
     pub(crate) fn note(&mut self, note: Note, message: impl Into<Message>) {
         self.conclusions.notes.insert(note.as_str(), (note, message.into()));
     }

@@ -12,6 +12,7 @@ use belay_api::{
 use super::{Member, migration};
 use crate::{
     block::Block,
+    deploy::DeployRequest,
     history::must_roll_back,
     migration::MigrationOutcome,
     plan::target_view::Target,
@@ -50,13 +51,18 @@ fn why_member_cannot_take(
         return Some("has invalid annotations".to_owned());
     };
 
+    let acceptance = peer.request_for(&candidate.tag).and_then(DeployRequest::acceptance);
+    let passes_hold = acceptance.is_some_and(|accepted| {
+        accepted.knows_hold(&peer.observed.workload, &target.operator.prefix)
+    });
+
     if let Some(refusal) = describe_refusal(target, peer, candidate) {
         Some(refusal)
     } else if let Some(other) = peer.other_operator(&target.operator.instance) {
         Some(format!("is followed by the operator {other}"))
     } else if peer.is_rolling_back() {
         Some("is rolling back".to_owned())
-    } else if settings.hold.is_some() {
+    } else if settings.hold.is_some() && !passes_hold {
         Some("is held".to_owned())
     } else if settings.mode == Mode::Observe {
         Some("is only observed".to_owned())

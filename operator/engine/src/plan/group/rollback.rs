@@ -77,9 +77,11 @@ impl<'t> MemberRollback<'t> {
             && !is_same(active, left)
             && open_activation(active)
                 .is_some_and(|open| target.history.is_begun_by_belay(active, open));
-        let has_gone_back = to != tag(own)
-            && !has_updated
-            && target.rank_of_tag(to).is_downgrade_from(&target.rank(own));
+        // The order of a chosen tag is Belay's own convention, so the block knows better.
+        let is_back = target.rank_of_tag(to).is_downgrade_from(&target.rank(own))
+            || (block.went_back_to(to)
+                && target.choice_of(to).or(target.choice_of(tag(own))).is_some());
+        let has_gone_back = to != tag(own) && !has_updated && is_back;
 
         if !concerns_own || !has_gone_back || member.allow_overrides(block, tag(own)) {
             return None;

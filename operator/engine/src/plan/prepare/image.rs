@@ -170,9 +170,8 @@ fn check_age(
     answer: &ImageAnswer,
     findings: &mut Findings,
 ) -> Check {
-    // The user can let an old image through with `allow`.
-    if passed_over::old_build_date(target, answer).is_none()
-        || target.unused_allow() == Some(&candidate.tag)
+    // The user can let an old image through with `allow` or `deploy`.
+    if passed_over::old_build_date(target, answer).is_none() || target.is_asked_for(&candidate.tag)
     {
         return Continue(());
     }

@@ -7,6 +7,7 @@ mod migration_image;
 mod ownership;
 mod reason;
 mod release;
+mod request;
 mod rollback;
 
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -28,6 +29,7 @@ pub(super) fn prepare<'a>(
         Decision::Stay => return StageOutcome::Idle,
         Decision::Write(step) => return StageOutcome::Write(step),
         Decision::AwaitLookup => return StageOutcome::Undecided,
+        Decision::Accept(choice) => return request::accept(target, &choice, findings),
         Decision::RollBack { rollback, to } => {
             rollback::prepare_attempt(target, rollback, to, findings)
         }

@@ -32,7 +32,7 @@ use crate::{
         new_release::{Origin, create_release},
         pause,
         source::registry,
-        target_view::Target,
+        target_view::{Target, is_named_after_image},
     },
     selection::Candidate,
 };
@@ -137,7 +137,7 @@ fn approval_request(
     }
 }
 
-fn next_images(
+pub(super) fn next_images(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
@@ -149,7 +149,7 @@ fn next_images(
 }
 
 /// Continues once the candidate's Release has the images that the registry has now.
-fn store<'a>(
+pub(super) fn store<'a>(
     target: &Target<'a>,
     candidate: &Candidate,
     intended: Vec<IntendedImage>,
@@ -171,11 +171,20 @@ fn store<'a>(
         }
 
         let labels = registry::labels(target, first_image);
-        let step = create_release(target, &candidate.tag, Origin::Source, labels, findings);
+        // A person may choose an image for which GitHub has no release.
+        let repository =
+            target.repository().map(|repository| repository.to_string()).unwrap_or_default();
+        let is_published =
+            target.settings.repo.is_registry() || target.listed_version(&candidate.tag).is_some();
+        let origin = if is_published { Origin::Source } else { Origin::Image(&repository) };
+        let step = create_release(target, &candidate.tag, origin, labels, findings);
         return Break(StageOutcome::Write(step));
     };
 
-    if !is_of_same_source(target, release) {
+    let is_named =
+        target.is_asked_for(&candidate.tag) || target.choice_of(&candidate.tag).is_some();
+    let is_chosen_image = is_named && is_named_after_image(release);
+    if !is_of_same_source(target, release) && !is_chosen_image {
         let message = format!("{name} is a Release of another repository");
         return stall(Stall::ReleaseNameTaken, message, findings);
     }

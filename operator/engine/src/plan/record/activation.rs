@@ -34,6 +34,7 @@ use crate::{
         common::objects::{
             ReleaseHealth, annotate_release, put_condition, put_health, update_release,
         },
+        deploy,
         findings::Findings,
         target_view::Target,
     },
@@ -249,7 +250,9 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
         Some(reason @ ActiveReason::Restored) => Start::new(Began::Restore, reason, RESTORE),
         Some(reason) => Start::new(Began::Repair, reason, REPAIR),
         None => {
-            let initiator = if target.settings.repo.is_registry() {
+            let initiator = if let Some(request) = deploy::request_that_applied(target, release) {
+                format!("{} (deploy)", request.by)
+            } else if target.settings.repo.is_registry() {
                 registry_initiator(tag(release))
             } else {
                 github_initiator(tag(release))

@@ -97,6 +97,15 @@ impl<'a> Target<'a> {
             })
     }
 
+    /// If somebody else has written the active Release's image, when the run before it began.
+    pub(super) fn start_of_replaced_run(&self) -> Option<Timestamp> {
+        let active = self.active.filter(|active| is_written_by_other(active))?;
+        let start = last_activation(self.last_active()?)?.start_time.0;
+        // A rollout that has recovered is judged again, and its earlier restarts must not count.
+        let earlier = activations(active).iter().nth_back(1);
+        earlier.is_none_or(|earlier| earlier.start_time.0 < start).then_some(start)
+    }
+
     /// Whether this is the Release that [`Self::last_active`] returns.
     pub(crate) fn is_last_active(&self, release: &Release) -> bool {
         self.last_active().is_some_and(|last| is_same(last, release))

@@ -10,9 +10,10 @@ use super::{Member, Target};
 use crate::{
     approval::Rejected,
     block::{Allowed, Block, BlockBound, MIGRATION_ORDINAL},
+    deploy::Chosen,
     history::{
-        Evidence, activations, created, excuse, has_failed, is_same, is_unavailable,
-        last_activation, tag,
+        Evidence, activations, created, excuse, has_failed, is_proven, is_same, is_unavailable,
+        last_activation, previous_release, tag,
     },
     judge::Comparison,
     migration::MigrationRecord,
@@ -43,7 +44,15 @@ impl<'a> Target<'a> {
 
     /// Whether a block is in force and refuses this version.
     pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
-        block.is_in_effect_at(self.now) && block.covers(tag, rank, &self.settings.tag_pattern)
+        // A tag that a person has chosen after a rollback was not among those that it passed.
+        let is_later_hotfix = block.from.tag != tag
+            && self.choice_of(tag).is_some_and(|chosen| {
+                chosen.counts_as.is_some()
+                    && block.abandoned_at.is_none_or(|left| left <= chosen.time)
+            });
+        !is_later_hotfix
+            && block.is_in_effect_at(self.now)
+            && block.covers(tag, rank, &self.settings.tag_pattern)
     }
 
     /// Whether any of the target's blocks is in force and refuses this Release.
@@ -125,6 +134,23 @@ impl<'a> Target<'a> {
         BlockBound { tag: tag.into(), published: self.published(tag) }
     }
 
+    /// Where the range of a Release's block ends, if a person has chosen that Release.
+    fn upper_end(&self, release: &Release) -> Option<BlockBound> {
+        if let Some(chosen) = self.choice_of(tag(release)) {
+            return Some(self.range_end(&chosen.blocks_up_to));
+        }
+
+        // A tag that somebody has written and that has never become healthy may be a typo, such as
+        // 11.2.0 for 1.2.0.
+        let runs = activations(release);
+        let is_by_belay = runs.iter().any(|run| self.history.is_begun_by_belay(release, run));
+        if is_by_belay || is_proven(release) {
+            return None;
+        }
+        let previous = self.history.release(previous_release(release)?)?;
+        Some(self.range_end(self.ordinary_tag(previous)))
+    }
+
     /// The value of the annotation `allow`, until the run that it permits has begun.
     pub(crate) fn unused_allow(&self) -> Option<&str> {
         let allow = self.settings.allow.as_deref()?;
@@ -159,7 +185,11 @@ impl<'a> Target<'a> {
     /// try takes the workload down, although a release that the cluster kept from starting gets a
     /// second try even then.
     pub(crate) fn next_try(&self, release: &Release, failures: i32) -> Option<Timestamp> {
-        if Comparison::has_failed_twice(release, &self.operator.prefix) {
+        // A request of `deploy` is used only once.
+        let prefix = &self.operator.prefix;
+        if Comparison::has_failed_twice(release, prefix)
+            || Chosen::for_last_run(release, prefix).is_some()
+        {
             return None;
         }
 
@@ -255,6 +285,7 @@ impl<'a> Target<'a> {
             abandoned_at: None,
             last_patch: None,
             except: Vec::new(),
+            up_to: self.upper_end(release),
         };
 
         let is_done = self
@@ -316,6 +347,7 @@ impl<'a> Target<'a> {
             abandoned_at: None,
             last_patch,
             except: Vec::new(),
+            up_to: self.upper_end(from),
         };
         write_block(from, &block)
     }

@@ -9,6 +9,7 @@ use belay_api::{
 use crate::{
     annotations::{Source, TargetSettings},
     block::{Block, MIGRATION_ORDINAL},
+    deploy::DeployRequest,
     group::{MemberSummary, Peer},
     history::{
         has_ended, has_finished_rollout, is_same, last_activation, name, open_activation,
@@ -36,6 +37,8 @@ pub(crate) struct Member<'a> {
     pub(crate) summary: &'a MemberSummary,
     /// The conditions of its ReleaseTarget.
     pub(crate) conditions: StoredConditions<'a>,
+    /// The request of `deploy` that it has accepted, unless that has expired.
+    request: Option<&'a DeployRequest>,
 }
 
 impl<'a> Member<'a> {
@@ -63,6 +66,13 @@ impl<'a> Member<'a> {
             None
         };
 
+        let request = summary.request.as_deref().filter(|request| {
+            request.acceptance().is_some_and(|accepted| {
+                target.now < request.expires()
+                    || target.group.update_starts.contains_key(accepted.version.as_str())
+            })
+        });
+
         Self {
             name: &summary.name,
             settings,
@@ -72,6 +82,7 @@ impl<'a> Member<'a> {
             observed,
             summary,
             conditions: StoredConditions::new(observed.status.as_ref()),
+            request,
         }
     }
 
@@ -213,8 +224,17 @@ impl<'a> Member<'a> {
         self.observed.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
     }
 
-    /// Whether its annotation `allow` lets it try `tag` in spite of this block.
+    /// Its accepted request of `deploy`, if that is for this version.
+    pub(crate) fn request_for(&self, tag: &str) -> Option<&'a DeployRequest> {
+        self.request
+            .filter(|request| request.acceptance().is_some_and(|accepted| accepted.version == tag))
+    }
+
+    /// Whether its annotation `allow`, or `deploy --force`, lets it try `tag` in spite of this block.
     pub(crate) fn allow_overrides(&self, block: &Block, tag: &str) -> bool {
+        if self.request_for(tag).is_some_and(|request| request.overrides(block)) {
+            return true;
+        }
         let Some(allow) = self.settings.and_then(|settings| settings.allow.as_deref()) else {
             return false;
         };

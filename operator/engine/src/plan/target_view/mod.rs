@@ -5,6 +5,7 @@
 
 mod active;
 mod blocks;
+mod chosen;
 mod helm_upgrade;
 mod images;
 mod lineage;
@@ -26,13 +27,18 @@ use jiff::Timestamp;
 
 use self::helm_upgrade::UpgradeMarks;
 pub(super) use self::{
-    active::Replaced, member::Member, owners::UNKNOWN_MANAGER, rebuild::Rebuild,
-    stored::StoredConditions, versions::RankedTag,
+    active::Replaced,
+    member::Member,
+    owners::UNKNOWN_MANAGER,
+    rebuild::Rebuild,
+    stored::StoredConditions,
+    versions::{RankedTag, is_named_after_image},
 };
 use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
+    deploy::{Chosen, DeployRequest},
     group::GroupView,
     history::{History, is_proven, name},
     hold::HoldRecord,
@@ -82,6 +88,10 @@ pub(super) struct Target<'a> {
     marks: UpgradeMarks<'a>,
     /// Every block, with the Release that carries it.
     blocks: Vec<(&'a Release, Block)>,
+    /// The last request of `deploy`, which may be used up or expired.
+    pub(super) request: Option<DeployRequest>,
+    /// The Releases that a person has chosen with `deploy`, on any member.
+    choices: Vec<(&'a Release, Chosen)>,
 }
 
 /// Why the engine cannot plan for a workload.
@@ -162,6 +172,8 @@ impl<'a> Target<'a> {
             saved_settings,
             marks,
             blocks,
+            request: DeployRequest::from_workload(workload, &operator.prefix),
+            choices: Vec::new(),
         };
 
         // These fields are worked out from the ones above.
@@ -171,6 +183,7 @@ impl<'a> Target<'a> {
             .filter(|peer| peer.workload.uid != workload.uid)
             .map(|peer| Member::new(&target, peer))
             .collect();
+        target.choices = target.find_choices();
         target.active = target.find_active();
         target.history.active = target.active;
         Ok(target)
@@ -337,6 +350,7 @@ impl<'a> Target<'a> {
             awaits_autoscaling: false,
             autoscaling_timeout,
             applied_at,
+            pods_since: self.start_of_replaced_run().unwrap_or(applied_at),
             deadline: self.settings.deadline,
             bake,
             early_failure_after: self.operator.timings.early_failure_after,

@@ -63,7 +63,9 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn rank_of_tag(&self, tag: &str) -> Rank {
-        Rank::from_tag(tag, &self.settings.tag_pattern, self.published(tag))
+        let pattern = &self.settings.tag_pattern;
+        let of_choice = self.choice_of(tag).and_then(|chosen| chosen.rank(pattern));
+        of_choice.unwrap_or_else(|| Rank::from_tag(tag, pattern, self.published(tag)))
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
@@ -79,16 +81,17 @@ impl<'a> Target<'a> {
 
     /// The tags that selection starts from. `image` is the running image as Belay applied it,
     /// before admission, which `asked_image` returns.
-    pub(crate) fn running_image<'i>(&self, image: Option<&'i ImageRef>) -> RunningImage<'i>
-    where
-        'a: 'i,
-    {
+    pub(crate) fn running_image<'i>(&'i self, image: Option<&'i ImageRef>) -> RunningImage<'i> {
+        if let Some(tags) = self.active.and_then(|active| self.counts_as(active)) {
+            return tags.as_running();
+        }
+
         // A Release that was named after its image tag does not tell the release tag.
         let release = self.active.filter(|active| !is_named_after_image(active));
         RunningImage { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
     }
 
-    fn identify_version(&self, running: RunningImage<'_>) -> RunningVersion {
+    pub(crate) fn identify_version(&self, running: RunningImage<'_>) -> RunningVersion {
         let no_versions = Versions::default();
         RunningVersion::identify(running, self.versions().unwrap_or(&no_versions), &self.settings)
     }
@@ -165,7 +168,7 @@ impl<'a> Target<'a> {
     }
 }
 
-fn is_named_after_image(release: &Release) -> bool {
+pub(crate) fn is_named_after_image(release: &Release) -> bool {
     let revisions = &release.config().revisions;
     revisions.iter().any(|revision| revision.type_.as_deref() == Some(FROM_IMAGE))
 }

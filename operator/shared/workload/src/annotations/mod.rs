@@ -39,13 +39,14 @@ pub const COPIES_LOST: &str = "lost";
 pub const COPIES_LEFT: &str = "left";
 
 /// The annotations that Belay's programs write on a workload.
-pub const OWN_ANNOTATIONS: [AnnotationKey; 6] = [
+pub const OWN_ANNOTATIONS: [AnnotationKey; 7] = [
     AnnotationKey::Release,
     AnnotationKey::HelmUpgrade,
     AnnotationKey::Kept,
     AnnotationKey::Held,
     AnnotationKey::HeldBy,
     AnnotationKey::Copies,
+    AnnotationKey::Deploy,
 ];
 
 /// Whether users write the annotation of this name on a workload. An unknown name counts too, so

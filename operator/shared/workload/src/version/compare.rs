@@ -140,6 +140,11 @@ impl Version {
         numbers.gt(other_numbers)
     }
 
+    /// Compares only the numbers, and no suffix.
+    pub fn has_higher_numbers_than(&self, other: &Self) -> bool {
+        self.is_above_in_first_numbers(other, self.numbers.len())
+    }
+
     pub fn major(&self) -> u64 {
         self.number(0)
     }

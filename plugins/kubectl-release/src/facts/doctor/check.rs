@@ -68,6 +68,8 @@ checks! {
     Setup = "RL114",
     /// No label of the pods names another version than the one that they run.
     VersionLabel = "RL115",
+    /// The next `kubectl apply` of the same file keeps the running image.
+    Apply = "RL116",
     /// Every annotated workload is followed.
     Unfollowed = "RL201",
     /// The next `helm upgrade` will not conflict on a field or reset one.

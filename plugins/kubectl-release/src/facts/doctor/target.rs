@@ -8,7 +8,7 @@ use belay_api::{
 };
 use belay_engine::advice::Suggestion;
 use jiff::Timestamp;
-use kube::api::DynamicObject;
+use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
     check::Check,
@@ -83,6 +83,7 @@ fn check_workload(
         let finding = target.finding(Check::SkippedHook, Level::Warning, hook.problem);
         findings.push(finding.with_fix(hook.fix));
     }
+    findings.extend(check_kubectl_apply(target, workload));
     findings.extend(
         containers.iter().find_map(|container| check_version_labels(target, workload, container)),
     );
@@ -95,6 +96,27 @@ fn check_workload(
         findings.extend(check_helm_upgrade(target, &helm_release, &live, container));
     }
     findings
+}
+
+/// Nothing shows whether a file passes through `belay`, so this is only a note.
+fn check_kubectl_apply(target: &TargetInputs<'_>, workload: &DynamicObject) -> Option<Finding> {
+    let is_applied = workload.managed_fields().iter().any(|entry| {
+        let manager = entry.manager.as_deref();
+        manager == Some("kubectl-client-side-apply")
+            || (manager == Some("kubectl") && entry.operation.as_deref() == Some("Apply"))
+    });
+    if !is_applied {
+        return None;
+    }
+
+    let message = "`kubectl apply` deploys it, and brings back the file's image unless the file \
+                   passes through `belay`";
+    let flags = &target.snapshot.cluster_flags;
+    let namespace = &target.snapshot.namespace;
+    let apply = flags.kubectl(format!("apply -n {namespace} -f -"));
+    let fix =
+        format!("pipe your manifests into: belay -n {namespace}{} | {apply}", flags.for_helm());
+    Some(target.finding(Check::Apply, Level::Note, message).with_fix(fix))
 }
 
 fn check_version_labels(
@@ -227,7 +249,7 @@ fn check_helm_upgrade(
 ) -> Option<Finding> {
     let mut forecast = Forecast::new(helm_release, live, container, target.prefix)?;
     let guard = target.guards.guard_for(&target.snapshot.namespace, live, container, target.prefix);
-    let message = format!("{}.image: {}", container.name, describe_forecast(&forecast, &guard));
+    let mut message = format!("{}.image: {}", container.name, describe_forecast(&forecast, &guard));
 
     apply_guard(&mut forecast, &guard);
 
@@ -248,6 +270,13 @@ fn check_helm_upgrade(
     } else {
         Level::Warning
     };
+
+    if level == Level::Ok && uses_belay && !guard.protects() {
+        message = format!(
+            "{}.image: the last upgrade used the post-renderer, which keeps it",
+            container.name
+        );
+    }
 
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && belay_keeps_it {

@@ -13,6 +13,7 @@ use belay_api::{
 use belay_engine::{
     advice::failure_sentence,
     approval::{Approved, Rejected},
+    deploy::Chosen,
     history::{self, activations, last_activation},
 };
 use jiff::Timestamp;
@@ -107,7 +108,10 @@ pub fn add_approvals(
         let tag = history::tag(release);
         let gate = find_candidate(status, tag).and_then(CandidateStatus::known_gate);
 
-        let mut review = approver(release, prefix).map(|name| format!("approved by {name}"));
+        let mut review = match Chosen::for_last_run(release, prefix) {
+            Some(chosen) => chosen.reason,
+            None => approver(release, prefix).map(|name| format!("approved by {name}")),
+        };
         if !entry.is_active
             && let Some(rejected) = rejections.iter().find(|rejected| rejected.tag == tag)
         {

@@ -2,9 +2,10 @@
 //!
 //! The preview must not promise something other than what the operator will do. So `engine_input`
 //! converts a snapshot into the engine's input, `route` lets the engine choose the Release, and
-//! `describe` puts the consequences into words. The effect of an approval is predicted in the same
-//! way.
+//! `describe` puts the consequences into words. The effects of an approval and of `deploy` are
+//! predicted in the same way.
 
+mod deploy;
 mod describe;
 mod engine_input;
 mod preview;
@@ -21,17 +22,18 @@ use belay_engine::{
 use jiff::Timestamp;
 
 pub(super) use self::route::choose_route;
+pub use self::{
+    deploy::{DeployProgress, Members},
+    preview::{ImageChange, RollbackPreview, RollbackPreviewError},
+    request::{Destination, RollbackRequest},
+    running::{followed_containers, members_on_same_version, running_release, running_version},
+};
 use self::{
     describe::{
         describe_destination, describe_helm_upgrade, describe_next_update, describe_ownership,
         digest_change, image_changes,
     },
     route::Route,
-};
-pub use self::{
-    preview::{ImageChange, RollbackPreview, RollbackPreviewError},
-    request::{Destination, RollbackRequest},
-    running::{followed_containers, members_on_same_version, running_release, running_version},
 };
 use super::live::LiveWorkload;
 use crate::read::Snapshot;

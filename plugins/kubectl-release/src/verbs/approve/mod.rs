@@ -15,7 +15,6 @@ use belay_engine::{
     advice::Suggestion,
     approval::{Approved, pinned_images},
     history::{images, label, revision, tag},
-    migration::has_succeeded,
 };
 use clap::Args;
 
@@ -30,11 +29,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
-    facts::{
-        chain::is_same_tag,
-        helm::{HelmRelease, review::skipped_hook},
-        plan::running_version,
-    },
+    facts::{chain::is_same_tag, plan::running_version},
     print::Line,
     read::{Snapshot, SnapshotParts},
 };
@@ -298,30 +293,10 @@ fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
         updates.iter().find_map(|update| revision(update.release)?.metadata.as_ref()?.url.as_ref());
     lines.extend(notes_url.map(|url| row("notes", url)));
 
-    if let Some(template) = migration_template(target)
-        && !updates.iter().any(|update| has_succeeded(update.release, &target.prefix))
-    {
-        lines.push(row(
-            "migration",
-            format!("the Job of the CronJob {template} runs first; no rollback undoes it"),
-        ));
-    }
-
-    let helm_release = HelmRelease::from_records(&target.live, &target.snapshot.helm_records);
-    if let Some(hook) = skipped_hook(&helm_release, &target.live, &target.prefix) {
-        lines.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
+    if let Some(first) = updates.first() {
+        lines.extend(target.rows_about_jobs(tag(first.release)));
     }
 
     lines.extend([row("starts", starts), Line::new()]);
     lines
-}
-
-/// Returns the CronJob whose Job runs before the update. Any member of the group may name it.
-fn migration_template(target: &Target) -> Option<&String> {
-    let key = target.prefix.key(AnnotationKey::Before);
-    if let Some(template) = target.live.annotations.get(&key) {
-        return Some(template);
-    }
-    let mut members = target.snapshot.group.iter().flat_map(|group| group.members.items());
-    members.find_map(|member| member.live.value()?.as_ref()?.annotations.get(&key))
 }

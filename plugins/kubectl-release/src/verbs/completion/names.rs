@@ -107,7 +107,7 @@ fn kind_after_positional(words: &[String]) -> Option<NameKind> {
         ("rollback", _)
         | (
             "status" | "history" | "hold" | "resume" | "adopt" | "leave" | "approve" | "reject"
-            | "owners" | "why" | "doctor",
+            | "deploy" | "owners" | "why" | "doctor",
             [],
         ) => Some(NameKind::Target),
         ("hold", [target]) => Some(NameKind::Tag(target.clone())),

@@ -21,7 +21,7 @@ use crate::{
     cli::{self, Cli},
     out::Terminal,
     session::Review,
-    verbs::{approve, hold, reject, resume, rollback},
+    verbs::{approve, deploy, hold, reject, resume, rollback},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -35,6 +35,8 @@ pub(super) enum ActionVerb {
     /// With a version, it also allows that version again.
     Resume,
     Rollback,
+    /// Without a version, the page asks for one.
+    Deploy,
 }
 
 impl ActionVerb {
@@ -52,6 +54,7 @@ impl ActionVerb {
             Self::Hold => "hold",
             Self::Resume => "resume",
             Self::Rollback => "rollback",
+            Self::Deploy => "deploy",
         }
     }
 
@@ -63,11 +66,12 @@ impl ActionVerb {
             Self::Hold => "Hold",
             Self::Resume => "Resume",
             Self::Rollback => "Roll back",
+            Self::Deploy => "Deploy",
         }
     }
 
     fn takes_reason(self) -> bool {
-        matches!(self, Self::Hold | Self::Rollback)
+        matches!(self, Self::Hold | Self::Rollback | Self::Deploy)
     }
 }
 
@@ -80,6 +84,9 @@ pub(super) struct Action {
     /// Whether the form of a rollback lets the person hold updates too.
     #[serde(default = "yes")]
     pub(super) offers_hold: bool,
+    /// `--force` of `deploy`.
+    #[serde(default)]
+    pub(super) force: bool,
 }
 
 fn yes() -> bool {
@@ -159,15 +166,23 @@ impl Action {
         let label = match (self.verb, &self.version) {
             (ActionVerb::Resume, Some(_)) => "Allow",
             (ActionVerb::Rollback, Some(_)) => "Roll back to this",
+            (ActionVerb::Deploy, None) => "Deploy a version",
             (verb, _) => verb.label(),
         };
         Button { label, href: self.href(), is_primary: self.verb == ActionVerb::Approve }
+    }
+
+    fn lacks_version(&self) -> bool {
+        self.verb == ActionVerb::Deploy && self.version.is_none()
     }
 
     fn href(&self) -> String {
         let mut href = format!("action?verb={}&target={}", self.verb.name_in_query(), self.target);
         if self.verb == ActionVerb::Rollback && !self.offers_hold {
             href.push_str("&offers_hold=false");
+        }
+        if self.force {
+            href.push_str("&force=true");
         }
         match &self.version {
             Some(version) => format!("{href}&version={}", encode(version)),
@@ -185,6 +200,9 @@ impl Action {
         }
         if self.verb == ActionVerb::Rollback && *hold {
             words.push("--hold".to_owned());
+        }
+        if self.verb == ActionVerb::Deploy && self.force {
+            words.push("--force".to_owned());
         }
         if self.verb.takes_reason() && !reason.trim().is_empty() {
             words.push(format!("--reason={reason}"));
@@ -221,7 +239,11 @@ impl Action {
             Console::captured(Timestamp::now(), Terminal::default(), environment, "");
         let mut session =
             self.start_session(dashboard, &mut out, Review { agreed_plan, plan: None });
-        let result = run_verb(&arguments, &mut session).await;
+        let result = if self.lacks_version() {
+            Ok(Exit::Done)
+        } else {
+            run_verb(&arguments, &mut session).await
+        };
         let review = session.review.unwrap_or_default();
 
         // Once the plan is agreed, the verb has run, so the page must not offer the form again.
@@ -292,6 +314,7 @@ async fn run_verb(arguments: &[String], session: &mut Session<'_>) -> Result<Exi
     match parse_verb(arguments)? {
         cli::Verb::Approve(args) => Box::pin(approve::run(&args, session)).await,
         cli::Verb::Reject(args) => Box::pin(reject::run(&args, session)).await,
+        cli::Verb::Deploy(args) => Box::pin(deploy::run(&args, session)).await,
         cli::Verb::Hold(args) => Box::pin(hold::run(&args, session)).await,
         cli::Verb::Resume(args) => Box::pin(resume::run(&args, session)).await,
         cli::Verb::Rollback(args) => Box::pin(rollback::run(&args, session)).await,
@@ -320,8 +343,13 @@ mod tests {
         #[case] expected: &str,
     ) {
         let target = TargetId::try_from("shop/cart".to_owned()).unwrap();
-        let action =
-            Action { verb, target, version: version.map(str::to_owned), offers_hold: false };
+        let action = Action {
+            verb,
+            target,
+            version: version.map(str::to_owned),
+            offers_hold: false,
+            force: false,
+        };
         let form = Confirmation { plan: String::new(), reason: reason.to_owned(), hold: false };
 
         let arguments = action.arguments(&form);

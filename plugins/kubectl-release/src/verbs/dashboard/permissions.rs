@@ -51,7 +51,7 @@ impl Permissions {
             ActionVerb::Approve | ActionVerb::ApproveNow | ActionVerb::Reject => {
                 self.may_patch_releases
             }
-            ActionVerb::Hold | ActionVerb::Resume => self.may_patch_workload,
+            ActionVerb::Hold | ActionVerb::Resume | ActionVerb::Deploy => self.may_patch_workload,
             ActionVerb::Rollback => self.may_create_rollbacks,
         }
     }

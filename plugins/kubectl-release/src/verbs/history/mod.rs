@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 
 use self::args::HistoryArgs;
 pub(super) use self::holds::own_hold_row;
-use super::display::{DisplayOptions, note_unparsed};
+use super::display::{DisplayOptions, format_rfc3339, note_unparsed};
 use crate::{
     Error, Exit, Session,
     facts::{
@@ -18,6 +18,8 @@ use crate::{
         history::{
             HistoryEntry, add_approvals, add_migrations, entries, newer_schema, pruned_release,
         },
+        live::LiveWorkload,
+        timeline::TimelineRow,
     },
     print::{Line, Table, object},
     read::{Snapshot, SnapshotParts},
@@ -77,6 +79,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         object::print_list(&items, format, session.out)?;
     } else {
         print_table(args, &rows, session)?;
+        note_holds(&snapshot, session)?;
     }
 
     if let Some(why) = snapshot.rollbacks.unknown_reason().filter(|why| why.should_report()) {
@@ -91,6 +94,33 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         session.out.print_note(format!("note: older releases were removed: {name} is gone"))?;
     }
     Ok(Exit::Done)
+}
+
+/// The table has a row for each Release, so the holds follow it as notes.
+fn note_holds(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
+    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+    let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix));
+    let current = snapshot.status().and_then(|status| {
+        own_hold_row(&snapshot.namespace, &snapshot.name, status, live.as_ref(), &prefix)
+    });
+    let rows = crate::facts::timeline::timeline(
+        snapshot.releases.values(),
+        [],
+        Vec::from_iter(current),
+        |_, _| prefix.clone(),
+    );
+
+    for row in rows.into_iter().filter(TimelineRow::is_hold) {
+        let by = row.by.map(|by| format!(" by {by}")).unwrap_or_default();
+        let reason = row.note.map(|reason| format!(": {reason}")).unwrap_or_default();
+        let start = format_rfc3339(row.time);
+        let period = match row.until {
+            Some(end) => format!("from {start} to {}", format_rfc3339(end)),
+            None => format!("since {start}"),
+        };
+        session.out.print_note(format!("note: {} {period}{by}{reason}", row.event))?;
+    }
+    Ok(())
 }
 
 fn build_entries(

@@ -151,11 +151,10 @@ async fn roll_back(
             return Ok(Exit::Done);
         }
         Err(error) if error.lacks_release() && matches!(destination, Destination::Named(_)) => {
-            return Err(plan_error(target.to_ref(), error)
-                .with_hint(
-                    "to run a version that never ran, hold updates and use `kubectl set image`",
-                )
-                .with_hint(target.command(NextStep::Hold)));
+            return Err(plan_error(target.to_ref(), error).with_hint(format!(
+                "to run a version that has never run: {}",
+                target.version_command(NextStep::Deploy, args.to.as_deref().unwrap_or_default())
+            )));
         }
         Err(error) => return Err(plan_error(target.to_ref(), error)),
     };

@@ -164,7 +164,7 @@ impl PageInputs<'_> {
             && self.snapshot.target().is_some()
             && self.live.as_ref().is_some_and(|live| !live.is_held(&self.prefix));
         let version = version.map(str::to_owned);
-        Some(Action { verb, target: self.target_id(), version, offers_hold }.button())
+        Some(Action { verb, target: self.target_id(), version, offers_hold, force: false }.button())
     }
 
     fn rollback_button(&self, version: Option<&str>) -> Option<Button> {
@@ -196,6 +196,9 @@ impl PageInputs<'_> {
             }
             if !is_held {
                 buttons.extend(self.button(ActionVerb::Hold, None));
+            }
+            if !TargetSummary::from_status(self.snapshot.status()).is_in_observe_mode() {
+                buttons.extend(self.button(ActionVerb::Deploy, None));
             }
         }
         buttons.extend(self.rollback_button(None));

@@ -94,10 +94,10 @@ fn text_from_the_cluster_stays_text() {
 }
 
 #[rstest]
-#[case("Approval", true, &["hold", "reject", "approve"])]
-#[case("Window", true, &["hold", "reject", "approve-now"])]
-#[case("Blocked", true, &["hold", "resume"])]
-#[case("Lower", true, &["hold"])]
+#[case("Approval", true, &["hold", "deploy", "reject", "approve"])]
+#[case("Window", true, &["hold", "deploy", "reject", "approve-now"])]
+#[case("Blocked", true, &["hold", "deploy", "resume"])]
+#[case("Lower", true, &["hold", "deploy"])]
 #[case("Approval", false, &[])]
 fn the_page_offers_the_actions_that_fit_the_gate(
     #[case] gate: &str,

@@ -83,7 +83,7 @@ impl PageInputs<'_> {
             Some(Gate::Hold) if needs_approval => &[ActionVerb::Reject, ActionVerb::Approve],
             Some(Gate::Window) => &[ActionVerb::Reject, ActionVerb::ApproveNow],
             Some(gate) if is_block(gate) => &[ActionVerb::Resume],
-            Some(Gate::Range) => &[],
+            Some(Gate::Range) => &[ActionVerb::Deploy],
             _ => &[ActionVerb::Reject],
         };
         verbs.iter().filter_map(|verb| self.button(*verb, Some(&candidate.tag))).collect()

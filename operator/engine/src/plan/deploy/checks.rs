@@ -1,0 +1,112 @@
+//! Lists the checks that would stop a named version, in words for the plan of `deploy`.
+
+use belay_api::annotations::AnnotationKey;
+
+use super::version;
+use crate::{
+    annotations::TargetSettings, approval::update_size, block::Block, breaker, hold::HoldRecord,
+    plan::target_view::Target, selection::Candidate, version::Version,
+    workload::facts::WorkloadFacts,
+};
+
+/// The checks that choose a version or its hour. A person's word replaces them.
+pub(super) fn replaced(target: &Target<'_>, candidate: &Candidate) -> Vec<String> {
+    let settings = &target.settings;
+    let named = candidate.rank.version.as_ref();
+    let mut checks = Vec::new();
+
+    if !version::is_of_followed_kind(target, candidate) {
+        checks.push("the pattern of the tags that it follows".to_owned());
+    }
+    if let Some(range) = &settings.range
+        && named.is_none_or(|named| !range.contains(named))
+    {
+        checks.push(format!("the range {range}"));
+    }
+
+    let is_marked = target.listed_version(&candidate.tag).is_some_and(|listed| listed.prerelease);
+    if (is_marked || named.is_some_and(Version::is_prerelease)) && !settings.prereleases {
+        checks.push("the rule against prereleases".to_owned());
+    }
+
+    let size = update_size(&candidate.rank, &target.live_version().rank);
+    if settings.approval.is_some_and(|smallest| size >= smallest) {
+        checks.push("the approval".to_owned());
+    }
+    if settings.window.as_ref().is_some_and(|window| window.closed_until(target.now).is_some()) {
+        checks.push("the time window".to_owned());
+    }
+    if settings.min_age.as_secs() > 0 {
+        checks.push(format!("the minimum age of {}", settings.min_age));
+    }
+    if breaker::open_until(&target.history, settings.fail_fast).is_some() {
+        checks.push("the breaker, which two rollbacks have opened".to_owned());
+    }
+    checks
+}
+
+/// What only `--force` overrides, on any member of the group.
+pub(super) fn needing_force(target: &Target<'_>, candidate: &Candidate) -> Vec<String> {
+    let tag = &candidate.tag;
+    let mut obstacles = holds(target);
+
+    if blocks(target, candidate).next().is_some() {
+        obstacles.push(format!("{tag} is blocked"));
+    }
+    if target.is_rejected(tag) {
+        obstacles.push(format!("somebody has rejected {tag}"));
+    }
+    if target.neighbours.failed_elsewhere.iter().any(|failed| failed == tag) {
+        obstacles.push(format!("{tag} has failed on another target of the namespace"));
+    }
+    obstacles
+}
+
+/// The freeze and the holds that people have asked for.
+pub(super) fn holds(target: &Target<'_>) -> Vec<String> {
+    let peers =
+        target.peers.iter().filter_map(|peer| Some((peer.settings?, &peer.observed.workload)));
+    let members = [(&*target.settings, target.workload)].into_iter().chain(peers);
+    let mut holds: Vec<_> = members
+        .filter_map(|(settings, workload)| describe_hold(target, settings, workload))
+        .collect();
+
+    if target.settings.is_frozen {
+        holds.push(format!("the namespace {} is frozen", target.observed.namespace));
+    }
+    holds
+}
+
+fn describe_hold(
+    target: &Target<'_>,
+    settings: &TargetSettings,
+    workload: &WorkloadFacts,
+) -> Option<String> {
+    let hold = settings.hold.as_ref()?;
+    let held_by = workload.annotation(&target.operator.prefix, AnnotationKey::HeldBy);
+    match held_by.and_then(|text| HoldRecord::parse(text, hold.as_str())) {
+        Some(record) if record.request.is_some() => None,
+        Some(record) => Some(format!("{} is held {record}", settings.target)),
+        None => Some(format!("{} is held", settings.target)),
+    }
+}
+
+/// The blocks of all members.
+pub(super) fn all_blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Block> {
+    let of_peers = target.peers.iter().flat_map(|peer| &peer.blocks).map(|(_, block)| *block);
+    target.blocks().map(|(_, block)| block).chain(of_peers)
+}
+
+/// The blocks that refuse the candidate. A new tag of another kind, such as a hotfix for the
+/// version that a rollback has returned to, was never among the versions that the rollback passed.
+pub(super) fn blocks<'t>(
+    target: &'t Target<'_>,
+    candidate: &'t Candidate,
+) -> impl Iterator<Item = &'t Block> {
+    let has_run = target.release_of(&candidate.tag).is_some_and(|release| target.has_run(release));
+    let may_be_in_range = has_run || version::is_of_followed_kind(target, candidate);
+    all_blocks(target).filter(move |block| {
+        (may_be_in_range || block.from.tag == candidate.tag)
+            && target.covers(block, &candidate.tag, &candidate.rank)
+    })
+}

@@ -1,0 +1,49 @@
+//! The arguments of `deploy`.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::{
+    change::{ChangeArgs, parse_reason},
+    duration,
+};
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "\
+Examples:
+  kubectl release deploy web 1.4.2                  run this version, although 1.5.0 exists
+  kubectl release deploy web 1.4.2-hotfix --force   run a hotfix during a hold or a freeze
+  kubectl release deploy web 2.0.0 --yes --wait     in a pipeline: fail unless it becomes healthy")]
+pub struct DeployArgs {
+    /// Name of the target
+    pub name: String,
+    /// A tag of the target's image, the tag of a GitHub release, or a digest for a fixed tag. It
+    /// must not be lower than the running version
+    pub tag: String,
+    /// Also put the target on hold, so that it stays at that version until you resume it
+    #[arg(long)]
+    pub hold: bool,
+    /// Deploy in spite of a hold, a freeze, a block, or a failure on another target. A hold or a
+    /// freeze stays
+    #[arg(long)]
+    pub force: bool,
+    /// Why you choose this version. The target's history shows this text
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
+    pub reason: Option<String>,
+    /// Wait until the version is healthy, by default for up to 30m
+    #[arg(
+        long,
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "30m",
+        value_parser = duration::parse,
+        value_name = "DURATION"
+    )]
+    pub wait: Option<Duration>,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}

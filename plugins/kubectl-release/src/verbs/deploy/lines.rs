@@ -1,0 +1,86 @@
+//! The plan that `deploy` shows.
+
+use std::collections::BTreeSet;
+
+use belay_api::annotations::AnnotationKey;
+use belay_engine::plan::{Choice, DeployForecast};
+
+use super::args::DeployArgs;
+use crate::{
+    facts::plan::{Members, running_version},
+    print::text::Line,
+    verbs::{plan::row, target::Target},
+};
+
+/// `forecasts` has one entry for each member, and the target's own comes first.
+pub(super) fn plan(
+    target: &Target,
+    members: Members<'_>,
+    forecasts: &[DeployForecast],
+    args: &DeployArgs,
+) -> Vec<Line> {
+    let mut lines = vec![target.heading("Deploy"), Line::new()];
+    let Some(DeployForecast { choice, .. }) = forecasts.first() else { return lines };
+    let version = &choice.candidate.tag;
+
+    for (member, forecast) in members.all.iter().zip(forecasts) {
+        if !forecast.choice.images.is_empty() {
+            lines.push(row(
+                "updates",
+                format!("{} from {} to {version}", member.name, running_version(member)),
+            ));
+            lines.extend(forecast.choice.images.iter().map(|image| row("  image", image)));
+        }
+    }
+
+    let choices = || forecasts.iter().map(|forecast| &forecast.choice);
+    lines.extend(distinct_rows("passes over", choices().flat_map(|choice| &choice.passes_over)));
+    lines.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
+    lines.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
+    lines.extend(target.rows_about_jobs(version));
+
+    let starts = match forecasts.iter().find_map(|forecast| forecast.wait) {
+        Some(why) => format!("later, because {why}; the request expires after an hour"),
+        None => "now".to_owned(),
+    };
+    let rolls_back =
+        target.annotation(AnnotationKey::OnFailure).is_none_or(|action| action == "rollback");
+    let on_failure = if rolls_back {
+        "Belay rolls back"
+    } else {
+        "it stays in place, because of the setting on-failure"
+    };
+    lines.extend([
+        row("starts", starts),
+        row("if it fails", on_failure),
+        row("afterwards", describe_afterwards(choice, args)),
+        Line::new(),
+    ]);
+    lines
+}
+
+fn distinct_rows<'t>(label: &str, texts: impl Iterator<Item = &'t String>) -> Vec<Line> {
+    let mut seen = BTreeSet::new();
+    texts.filter(|text| seen.insert(*text)).map(|text| row(label, text)).collect()
+}
+
+fn describe_unfinished_request(members: Members<'_>) -> Option<String> {
+    members.all.iter().find_map(|member| {
+        let earlier = members.request_on(member)?;
+        let is_open = members.why_closed(member, &earlier.id).is_none();
+        is_open.then(|| format!("the unfinished request of {} for {}", earlier.by, earlier.tag))
+    })
+}
+
+fn describe_afterwards(choice: &Choice, args: &DeployArgs) -> String {
+    let name = &args.name;
+    match (&choice.successor, choice.is_held) {
+        _ if args.hold => format!("{name} is held until somebody resumes it"),
+        (Some(next), true) => {
+            format!("the hold or freeze stays; when it ends, {next} replaces this version")
+        }
+        (None, true) => "the hold or freeze stays".to_owned(),
+        (Some(next), false) => format!("{name} is held, because {next} would replace this version"),
+        (None, false) => "Belay follows new versions as usual".to_owned(),
+    }
+}

@@ -1,0 +1,80 @@
+//! Turns a refusal into an error, with the commands that lead on.
+
+use belay_api::{NextStep, shell::quote};
+use belay_engine::{
+    deploy::{Refusal, RefusalKind},
+    history::tag,
+    version::Version,
+};
+use jiff::Timestamp;
+
+use super::args::DeployArgs;
+use crate::{
+    Error,
+    facts::{explanation::can_roll_back, plan::Destination},
+    verbs::target::Target,
+};
+
+pub(super) fn to_error(
+    refusal: &Refusal,
+    target: &Target,
+    args: &DeployArgs,
+    now: Timestamp,
+) -> Error {
+    let hints = match refusal.kind {
+        RefusalKind::NeedsForce => {
+            vec![format!("to deploy it all the same: {}", forced_command(target, args))]
+        }
+        RefusalKind::Lower => steps_down(target, args, now),
+        RefusalKind::Image => {
+            vec!["nothing will be deployed; correct that, and run this command again".to_owned()]
+        }
+        RefusalKind::Other => vec![target.command(NextStep::Why)],
+    };
+    let error = Error::other(format!("deploy {} to {}: {refusal}", args.tag, args.name));
+    hints.into_iter().fold(error, Error::with_hint)
+}
+
+fn forced_command(target: &Target, args: &DeployArgs) -> String {
+    let hold = if args.hold { " --hold" } else { "" };
+    let reason = args.reason.as_ref().map(|reason| format!(" --reason={}", quote(reason)));
+    format!(
+        "{} --force{hold}{}",
+        target.version_command(NextStep::Deploy, &args.tag),
+        reason.unwrap_or_default()
+    )
+}
+
+/// A rollback goes only to a version that has run. Any other is reached from one below it.
+fn steps_down(target: &Target, args: &DeployArgs, now: Timestamp) -> Vec<String> {
+    let is_reachable = |version: &str| {
+        can_roll_back(
+            &target.snapshot,
+            &target.prefix,
+            &Destination::Named(version.to_owned()),
+            now,
+        )
+    };
+    let roll_back_to = |version| target.version_command(NextStep::RollBackToHeld, version);
+    if is_reachable(&args.tag) {
+        return vec![roll_back_to(&args.tag)];
+    }
+
+    let wanted = Version::find(&args.tag);
+    let lower = target.snapshot.releases.values().filter_map(|release| {
+        let version = Version::find(tag(release))?;
+        let is_above = version.has_higher_numbers_than(wanted.as_ref()?);
+        (!is_above && is_reachable(tag(release))).then_some((version, tag(release)))
+    });
+    match lower.max() {
+        Some((_, base)) => vec![
+            format!("first go below it: {} --hold --wait", roll_back_to(base)),
+            format!("and then up: {}", forced_command(target, args)),
+        ],
+        None => vec![
+            "no version as low as that has been healthy here, so no rollback leads there".to_owned(),
+            "to run it without a migration or a rollback, hold the target and set its image yourself".to_owned(),
+            target.command(NextStep::Hold),
+        ],
+    }
+}
