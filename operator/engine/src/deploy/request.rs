@@ -4,7 +4,12 @@ use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey, l
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{block::Block, text, time, version::VersionId, workload::facts::WorkloadFacts};
+use crate::{
+    block::{Block, MIGRATION_ORDINAL},
+    text, time,
+    version::VersionId,
+    workload::facts::WorkloadFacts,
+};
 
 /// A request expires unless the operator accepts it within this time.
 pub const TIME_TO_ANSWER: SignedDuration = SignedDuration::from_secs(30);
@@ -60,6 +65,9 @@ pub struct Acceptance {
     /// The published version because of which the operator has held the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_against: Option<VersionId>,
+    /// How often the version's migration had failed by then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_migrations: Option<i32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -140,8 +148,12 @@ impl DeployRequest {
 
     /// Whether `--force` overrides this block. It does not if the block came later.
     pub(crate) fn overrides(&self, block: &Block) -> bool {
-        let times = block.abandoned_at.zip(self.acceptance());
-        self.force && times.is_some_and(|(blocked, acceptance)| blocked < acceptance.time)
+        let Some(acceptance) = self.acceptance().filter(|_| self.force) else { return false };
+        // The time of a migration's block moves with each attempt, so its count decides.
+        if block.ordinal == MIGRATION_ORDINAL && block.from.tag == acceptance.version {
+            return Some(block.count) <= acceptance.failed_migrations;
+        }
+        block.abandoned_at.is_some_and(|blocked| blocked < acceptance.time)
     }
 }
 

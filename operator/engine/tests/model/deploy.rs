@@ -219,7 +219,13 @@ fn a_failed_migration_uses_the_request_up() {
     shop.migrate(false).unwrap();
     assert_eq!((shop.jobs.started.len(), shop.outcome()), (1, "1.0.0"));
 
+    shop.deploy(0, "2.0.0", FORCED);
+    shop.migrate(false).unwrap();
+    assert_eq!((shop.jobs.started.len(), shop.outcome()), (2, "1.0.0"));
+
     assert_eq!(shop.outcome_of("2.0.0", FORCED), "2.0.0");
+    shop.work(2 * HOUR).unwrap();
+    assert!(shop.members.iter().all(|member| member.target().unwrap().status.blocked.is_empty()));
 }
 
 #[test]

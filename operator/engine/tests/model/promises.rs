@@ -345,7 +345,7 @@ impl Namespace {
                 self.peers(index)
                     .any(|peer| peer.blocks(version) && !is_allowed(peer) && !peer.runs(version))
                     && !self.peers(index).any(|peer| peer.runs(version))
-                    && !(member.fixed_tag.is_some() && self.has_two_names(index, version))
+                    && (member.fixed_tag.is_none() || !self.has_two_names(index, version))
                     && !is_forced,
                 "a member has blocked it",
             ),

@@ -86,7 +86,12 @@ fn an_earlier_release_put_back_by_a_tool_while_the_active_one_is_young_is_a_roll
     case.write(manager, applies_it, &image("1.0.0"));
     let steps = case.work(2 * DAY);
     assert!(!writes_workload(&steps), "{steps:?}");
-    assert_eq!(blocked(&mut case, "v1.1.0"), Some(BlockedReason::RolledBackByHelm));
+    let expected = if manager.starts_with("kubectl") {
+        BlockedReason::RolledBackByPerson
+    } else {
+        BlockedReason::RolledBackByHelm
+    };
+    assert_eq!(blocked(&mut case, "v1.1.0"), Some(expected));
     assert_eq!(case.block("v1.1.0").unwrap().to.unwrap().tag, "v1.0.0");
     assert_eq!((case.gate("v1.1.0"), case.stalled()), (Some(Gate::Blocked), None));
     assert!(case.status().reverts.is_empty());

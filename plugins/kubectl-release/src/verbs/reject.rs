@@ -57,14 +57,14 @@ pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, E
                 Rejected::to_annotation(others.chain([Rejected { tag: version, by: &rejecter }]))
             })
             .await
-            .map_err(|error| error.with_hint(target.version_command(NextStep::Reject, &version)))?;
+            .map_err(|error| error.with_hint(target.version_command(NextStep::Reject, version)))?;
     }
 
     print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
     if let Some(others) = target.describe_other_members() {
         session.out.print_note(format!("note: this also holds for {others}"))?;
     }
-    let undo = target.version_command(NextStep::Allow, &version);
+    let undo = target.version_command(NextStep::Allow, version);
     session.out.print_note(format!("hint: to undo it: {undo}"))?;
     Ok(Exit::Done)
 }

@@ -5,6 +5,7 @@ use belay_api::{Release, annotations::AnnotationKey};
 use super::{Choice, checks};
 use crate::{
     annotations::Hold,
+    block::MIGRATION_ORDINAL,
     deploy::{Acceptance, Answer, Chosen, DeployRequest, Refusal},
     history::{activations, has_finished_rollout, next_ordinal, tag},
     hold::HoldRecord,
@@ -39,6 +40,12 @@ pub(crate) fn accept(
         return Some(step);
     }
 
+    let failed_migrations = checks::blocks(target, &choice.candidate)
+        .filter(|block| {
+            block.ordinal == MIGRATION_ORDINAL && block.from.tag == choice.candidate.tag
+        })
+        .map(|block| block.count)
+        .max();
     let mut acceptance = Acceptance {
         version: choice.candidate.tag.clone(),
         image_tag: choice.candidate.image_tag.clone(),
@@ -47,6 +54,7 @@ pub(crate) fn accept(
         held_by: target.annotation(AnnotationKey::HeldBy).map(str::to_owned),
         was_frozen: target.settings.is_frozen,
         held_against: choice.needs_hold_against().cloned(),
+        failed_migrations,
     };
 
     let mut changes = Vec::new();

@@ -114,8 +114,12 @@ fn check_kubectl_apply(target: &TargetInputs<'_>, workload: &DynamicObject) -> O
     let flags = &target.snapshot.cluster_flags;
     let namespace = &target.snapshot.namespace;
     let apply = flags.kubectl(format!("apply -n {namespace} -f -"));
-    let fix =
-        format!("pipe your manifests into: belay -n {namespace}{} | {apply}", flags.for_helm());
+    // In a pipe, `belay` must be told the cluster.
+    let mut cluster = flags.for_helm();
+    if cluster.is_empty() {
+        cluster = r#" --kube-context="$(kubectl config current-context)""#.into();
+    }
+    let fix = format!("pipe your manifests into: belay -n {namespace}{cluster} | {apply}");
     Some(target.finding(Check::Apply, Level::Note, message).with_fix(fix))
 }
 

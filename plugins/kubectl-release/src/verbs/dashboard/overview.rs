@@ -98,7 +98,7 @@ async fn read_serving(
         .map(|listed| NamespacedName::from_object(&listed.target.value));
 
     let parts = SnapshotParts { replica_sets: true, pods: true, ..SnapshotParts::default() };
-    let reads = Vec::from_iter(names).into_iter().map(|target| async move {
+    let reads = names.collect::<Vec<_>>().into_iter().map(|target| async move {
         let snapshot =
             dashboard.cluster.read_snapshot(&target.namespace, &target.name, parts).await;
         let prefix = snapshot.prefix(dashboard.global.annotation_prefix.as_ref());
