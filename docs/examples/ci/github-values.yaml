@@ -1,5 +1,5 @@
-# A scheduled job for GitHub Actions. It writes the running versions of one Helm release into its values file,
-# and keeps one pull request open for as long as the file is behind.
+# A scheduled job for GitHub Actions. It writes the running versions of Helm releases into their values files,
+# and keeps one pull request open for each file that is behind.
 name: Update the values
 on:
   schedule:
@@ -8,14 +8,20 @@ on:
 permissions:
   contents: write
   pull-requests: write
-concurrency: ${{ github.workflow }}
+concurrency: ${{ github.workflow_ref }}
 jobs:
   values:
     runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        # Add a line for each release in each environment. `kubeconfig` names the repository's secret for its cluster.
+        include:
+        - {release: web, namespace: shop, values: values.yaml, kubeconfig: KUBECONFIG}
     env:
-      RELEASE: web
-      NAMESPACE: shop
-      VALUES: values.yaml
+      RELEASE: ${{ matrix.release }}
+      NAMESPACE: ${{ matrix.namespace }}
+      VALUES: ${{ matrix.values }}
       # The folder that serves the files of `cargo xtask dist`.
       BELAY_DOWNLOADS: https://downloads.example/belay
       BELAY_VERSION: 0.2.0
@@ -34,7 +40,7 @@ jobs:
     - name: Log in to the cluster
       # You can replace this step with your cloud provider's login.
       env:
-        KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG }}
+        KUBECONFIG_TEXT: ${{ secrets[matrix.kubeconfig] }}
       run: |
         kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
         printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
@@ -50,8 +56,9 @@ jobs:
       env:
         GH_TOKEN: ${{ github.token }}
       run: |
-        branch="belay/$NAMESPACE/$RELEASE"
-        title="Update $RELEASE to the versions that run in $NAMESPACE"
+        # Environments may use the same names, so the branch has a hash of the file's path too.
+        branch="belay/$NAMESPACE/$RELEASE-$(printf %s "$VALUES" | sha256sum | cut -c 1-8)"
+        title="Update $RELEASE in $VALUES to the versions that run in $NAMESPACE"
         number=$(gh pr list --head "$branch" --json number,isCrossRepository \
           --jq 'map(select(.isCrossRepository | not))[0].number // empty')
 

@@ -42,7 +42,8 @@ static LOG: LazyLock<NamedTempFile> = LazyLock::new(|| {
 });
 
 fn event(target: &str) -> Event {
-    Event { chosen_by: None,
+    Event {
+        chosen_by: None,
         kind: EventKind::Succeeded,
         timestamp: jiff::Timestamp::now(),
         namespace: "shop".to_owned(),

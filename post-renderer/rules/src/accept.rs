@@ -3,11 +3,12 @@
 //! A chart's tags are usually behind the running versions. Somebody who raises the tag of `shop`
 //! and accepts it does not want `search`, in the same chart, to return to its old tag as well. So
 //! in a chart with several images, an option that names no workload accepts only the images that
-//! this upgrade changes or that are newer than the running ones.
+//! this upgrade changes or that are newer than the running ones. Among those, a tag that has been
+//! healthy gives way to the others, because `kubectl release values` may have written it.
 
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
-    history::ChartChange,
+    chart_tag::ChartTag,
     kept::{Following, accept_option, is_higher, is_pinned},
     parse_image,
 };
@@ -39,15 +40,61 @@ pub fn names_workload(value: &str, kind: &str, name: &str) -> bool {
     }
 }
 
+/// A followed image of the chart that an option without a name may be meant for.
+#[derive(Debug, Clone, Copy)]
+pub struct Candidate<'a> {
+    pub chart: &'a str,
+    pub live: &'a str,
+    /// Whether this upgrade is known to change the chart's image.
+    pub is_changed: bool,
+    pub tag: ChartTag,
+}
+
+/// The signs that a person wants an image, from the weakest to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Sign {
+    CatchesUp,
+    WasRolledBack,
+    IsLowered,
+    IsUntried,
+}
+
+impl Candidate<'_> {
+    fn sign(&self) -> Option<Sign> {
+        let is_higher = is_higher(self.chart, self.live);
+        match self.tag {
+            _ if !is_higher && !self.is_changed => None,
+            ChartTag::Untried => Some(Sign::IsUntried),
+            ChartTag::Healthy if is_higher => Some(Sign::WasRolledBack),
+            ChartTag::Healthy => Some(Sign::IsLowered),
+            ChartTag::CatchingUp => Some(Sign::CatchesUp),
+        }
+    }
+
+    /// Whether an option without a name is meant for this image. `all` are the chart's candidates.
+    pub fn is_meant(&self, all: &[Self]) -> bool {
+        let Some(sign) = self.sign() else { return false };
+        let others = all.iter().filter(|other| other.chart != self.chart);
+        let is_only_change = self.is_changed && !others.clone().any(|other| other.is_changed);
+        let strongest_other = others.filter_map(Self::sign).max();
+
+        if sign == Sign::CatchesUp {
+            return is_only_change && strongest_other != Some(Sign::IsUntried);
+        }
+        is_only_change || strongest_other <= Some(sign)
+    }
+}
+
 /// Lets the chart's image pass if the option accepts it in place of the running image. The running
 /// image is the one that the verdict keeps, or else the live image of a followed container.
 ///
+/// `is_meant` says, for a running image, whether an option without a name is meant for this one.
 /// Returns a hint if the option skips an image that its user may have meant.
 pub fn decide(
     question: &ImageQuestion<'_>,
     verdict: &mut ImageVerdict,
     following: Following,
-    change: &ChartChange,
+    is_meant: impl FnOnce(&str) -> bool,
     settings: &Settings,
 ) -> Option<String> {
     let ImageQuestion { kind, namespace, name, .. } = question;
@@ -78,14 +125,13 @@ pub fn decide(
         }
         AcceptImage::Named(_) => {}
         AcceptImage::Unnamed => {
-            let is_meant = is_higher(chart, running) || *change == ChartChange::Yes;
-            if settings.has_several_images && !is_meant {
+            if settings.has_several_images && !is_meant(running) {
                 // If the verdict lets the chart's image pass anyway, nothing is kept, and so there
                 // is no hint.
                 let kept = verdict.decision.image()?;
                 return Some(format!(
-                    "{kind} {namespace}/{name} stays on {kept}, because this upgrade does not \
-                     change its tag. To take it back to the chart's {chart}, upgrade with `{}`",
+                    "{kind} {namespace}/{name} stays on {kept}, because this upgrade gives it no \
+                     new version. To run the chart's {chart}, upgrade with `{}`",
                     accept_option(name)
                 ));
             }
@@ -104,8 +150,8 @@ pub fn decide(
 mod tests {
     use rstest::rstest;
 
-    use super::*;
-    use crate::{LiveState, Role};
+    use super::{ChartTag::*, *};
+    use crate::{LiveState, Role, history::ChartChange};
 
     fn of(value: &str) -> AcceptImage {
         AcceptImage::Named(vec![value.to_owned()])
@@ -152,10 +198,39 @@ mod tests {
         let mut verdict = ImageVerdict::new(&question, kept, "followed by Belay");
         let settings = Settings { accept_image, has_several_images, ..Settings::default() };
 
-        let hint = decide(&question, &mut verdict, Following::ByImage, &change, &settings);
+        let is_changed = change == ChartChange::Yes;
+        let is_meant =
+            |live: &str| Candidate { chart: &chart, live, is_changed, tag: Untried }.is_meant(&[]);
+
+        let hint = decide(&question, &mut verdict, Following::ByImage, is_meant, &settings);
 
         assert_eq!(verdict.is_accepted, is_accepted);
         let needs_hint = !is_accepted && settings.accept_image == AcceptImage::Unnamed;
         assert_eq!(hint.is_some_and(|hint| hint.contains("--accept-image=till`")), needs_hint);
+    }
+
+    /// Both workloads run 4.2. A tag has a `+` if this upgrade changes it.
+    #[rstest]
+    #[case::beside_a_new_one([("4.1+", CatchingUp), ("5.0+", Untried)], [false, true])]
+    #[case::beside_a_second_try([("4.1+", CatchingUp), ("5.0", Untried)], [false, true])]
+    #[case::beside_a_lowered_one([("4.1+", CatchingUp), ("4.0+", Healthy)], [false, true])]
+    #[case::both_written([("4.1+", CatchingUp), ("4.1+", CatchingUp)], [false, false])]
+    #[case::rolled_back([("4.3", Healthy), ("5.0+", Untried)], [false, true])]
+    #[case::both_lowered([("4.0+", Healthy), ("4.1+", Healthy)], [true, true])]
+    #[case::the_only_change([("4.1+", CatchingUp), ("4.0", Untried)], [true, false])]
+    #[case::the_only_change_is_blocked([("4.3+", Healthy), ("4.0", Untried)], [true, false])]
+    fn a_written_tag_gives_way_to_the_one_that_a_person_means(
+        #[case] tags: [(&str, ChartTag); 2],
+        #[case] expected: [bool; 2],
+    ) {
+        let images = [0, 1].map(|index| format!("app{index}:{}", tags[index].0));
+        let all = [0, 1].map(|index| Candidate {
+            chart: images[index].trim_end_matches('+'),
+            live: "app:4.2",
+            is_changed: images[index].ends_with('+'),
+            tag: tags[index].1,
+        });
+
+        assert_eq!(all.map(|candidate| candidate.is_meant(&all)), expected);
     }
 }

@@ -13,8 +13,10 @@ pub struct Setting<'a> {
     pub key: AnnotationKey,
     pub chart: Option<&'a str>,
     pub live: Option<&'a str>,
-    /// Whether somebody other than Helm has set the live value.
+    /// Whether a person has set the live value.
     pub is_by_hand: bool,
+    /// Whether the live value is the chart's earlier one, which the operator has put back.
+    pub is_put_back: bool,
     /// Whether the chart had the same value in the deployed revision.
     pub is_unchanged: bool,
     /// Whether Helm's client-side patch deletes the annotation if the chart lacks it.
@@ -117,6 +119,7 @@ mod tests {
         let [before, chart, live] =
             values.map(|value| Some(value).filter(|value| !value.is_empty()));
         let setting = Setting {
+            is_put_back: false,
             key,
             chart,
             live,

@@ -22,6 +22,9 @@ pub enum HandedPart {
     Image(ContainerName),
     /// Helm gets the annotation of this name, whose value the chart replaces.
     Setting(String),
+    /// Helm gets the annotation of this name back from the operator. It is added to Helm's fields,
+    /// because server-side apply removes only what Helm owns.
+    PutBack(String),
     /// The operator gets the annotation of this name, which lets an accepted image pass the
     /// admission policy `helmGuard`. The operator's next apply then removes the annotation,
     /// whichever version of the operator runs.
@@ -33,7 +36,7 @@ impl HandedPart {
     fn keys(&self, kind: WorkloadKind) -> Vec<String> {
         let container = match self {
             Self::Container(container) | Self::Image(container) => container,
-            Self::Setting(name) | Self::Mark(name) => {
+            Self::Setting(name) | Self::PutBack(name) | Self::Mark(name) => {
                 return ["metadata", "annotations", name].map(|field| format!("f:{field}")).into();
             }
         };
@@ -53,7 +56,7 @@ impl fmt::Display for HandedPart {
         match self {
             Self::Container(name) => write!(f, "Helm can remove the container {name}"),
             Self::Image(name) => write!(f, "Helm can change the image of {name}"),
-            Self::Setting(name) => write!(f, "Helm can change {name}"),
+            Self::Setting(name) | Self::PutBack(name) => write!(f, "Helm can change {name}"),
             Self::Mark(name) => write!(f, "the operator's next update removes {name}"),
         }
     }
@@ -86,24 +89,27 @@ fn patch_entry(
     settings: &Settings,
 ) -> Vec<PatchOperation> {
     let manager = entry["manager"].as_str().unwrap_or_default();
-    if settings.is_helm_manager(manager) {
-        return Vec::new();
-    }
+    let is_helm = settings.is_helm_manager(manager);
+    let is_operator = settings.image_owners.iter().any(|owner| owner == manager);
 
     let entry_path = PointerBuf::from_tokens(["metadata", "managedFields", &index.to_string()]);
     let fields_path = entry_path.with_trailing_token("fieldsV1");
     let mut fields = entry["fieldsV1"].clone();
-    // A JSON patch can add the mark only to an entry that already has a map of annotations.
-    let is_operator = settings.image_owners.iter().any(|owner| owner == manager)
-        && fields["f:metadata"]["f:annotations"].is_object();
+    // A JSON patch can add an annotation only to an entry that already has a map of them.
+    let has_annotations = fields["f:metadata"]["f:annotations"].is_object();
 
     let mut changes = Vec::new();
     for part in parts {
         let keys = part.keys(kind);
-        if is_operator && matches!(part, HandedPart::Mark(_)) {
+        let is_new_owner = match part {
+            HandedPart::Mark(_) => is_operator,
+            HandedPart::PutBack(_) => is_helm && entry["operation"] == "Apply",
+            _ => false,
+        };
+        if is_new_owner && has_annotations {
             let path = fields_path.concat(&PointerBuf::from_tokens(&keys));
             changes.push(PatchOperation::Add(AddOperation { path, value: json!({}) }));
-        } else if let Some(removed) = remove(&mut fields, &keys) {
+        } else if !is_helm && let Some(removed) = remove(&mut fields, &keys) {
             let path = fields_path.concat(&removed);
             changes.push(PatchOperation::Remove(RemoveOperation { path }));
         }

@@ -273,6 +273,14 @@ impl<'h> PreviousObject<'h> {
         Ok(ChartValue::in_object(self.object(), field.path, stored))
     }
 
+    /// Returns the text that the chart rendered for a field, unless a comment has only its digest.
+    pub fn rendered_text(self, path: &FieldPath) -> Option<&'h str> {
+        match self.chart_values().get(path) {
+            Some(chart_value) => chart_value.value()?.as_str(),
+            None => self.stored(path).as_str(),
+        }
+    }
+
     /// Whether the chart, which now renders `image`, rendered a different image in this revision.
     ///
     /// Older versions of `belay` replaced images without leaving a comment. For such a revision,

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::{
     FetchError, FieldDecision, FieldVerdict,
+    chart_tag::ChartTag,
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
@@ -85,6 +86,8 @@ pub struct HookOrJob<'a> {
     pub revisions: &'a [PreviousObject<'a>],
     /// The live images that the chart's workloads keep.
     pub kept: &'a [KeptImage],
+    /// Whether a hook may delete the live object before Helm applies this one.
+    pub may_be_deleted: bool,
 }
 
 impl<'a> HookOrJob<'a> {
@@ -183,13 +186,20 @@ impl<'a> HookOrJob<'a> {
     ///
     /// If the chart has changed the image, it is not kept. Then either Helm fails, as it would
     /// without `belay`, or a hook deletes the Job, which must not be recreated with its old image.
+    /// A change to a version that the workload has already run must not make Helm fail, however.
     fn keep_existing_job(
         self,
         path: &FieldPath,
         image: &str,
         live: &'a str,
     ) -> Option<JobChoice<'a>> {
-        let has_image_to_copy = find_image_to_copy(image, self.namespace, self.kept).is_some();
+        let reason = "the Job exists, and its template cannot change".to_owned();
+        let to_copy = find_image_to_copy(image, self.namespace, self.kept);
+        if to_copy.is_some_and(KeptImage::has_passed_chart) && !self.may_be_deleted {
+            return Some(JobChoice::preserve(live, reason, None));
+        }
+
+        let has_image_to_copy = to_copy.is_some();
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         // A revision in which the chart said the same as now has given the Job its image.
         let is_unchanged = self.revisions.iter().any(|revision| {
@@ -221,7 +231,6 @@ impl<'a> HookOrJob<'a> {
             ));
         }
 
-        let reason = "the Job exists, and its template cannot change".to_owned();
         Some(JobChoice::preserve(live, reason, warning))
     }
 
@@ -232,6 +241,7 @@ impl<'a> HookOrJob<'a> {
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&to_copy.change);
         let is_same_version = is_pinned(image, live) || image == live;
+        let is_untried = to_copy.chart_tag == ChartTag::Untried;
 
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
         // Helm upgrade.
@@ -247,7 +257,11 @@ impl<'a> HookOrJob<'a> {
             Some(order) => order.is_gt(),
             None => !is_same_version && *change == ChartChange::Yes,
         };
-        if may_be_newer && is_immutable(self.object) && is_named_after(self.object, image, live) {
+        if may_be_newer
+            && is_untried
+            && is_immutable(self.object)
+            && is_named_after(self.object, image, live)
+        {
             let warning = format!(
                 "stays {image} while {workload} runs {live}, because the Job has that version in \
                  its name. To run one version, set the chart's tag to the running one, or \
@@ -266,7 +280,7 @@ impl<'a> HookOrJob<'a> {
 
         let mut warning = None;
         // With an unchanged chart, the warning would be repeated at every upgrade.
-        if !is_same_version && *change != ChartChange::No {
+        if !is_same_version && is_untried && *change != ChartChange::No {
             warning = Some(format!(
                 "gets {} instead of the chart's {image}; each upgrade gives it the image that \
                  {workload} runs",
@@ -443,7 +457,13 @@ mod tests {
             ..KeptImage::default()
         }));
         let revisions = &history.find_all(&rendered).collect::<Vec<_>>();
-        let job = HookOrJob { object: &rendered, namespace: "shop", revisions, kept: &kept };
+        let job = HookOrJob {
+            object: &rendered,
+            namespace: "shop",
+            revisions,
+            kept: &kept,
+            may_be_deleted: false,
+        };
         assert!(job.needs_decision());
 
         let verdicts = job.decide(Ok(stored.as_ref().filter(|job| is_immutable(job))));
@@ -479,7 +499,8 @@ mod tests {
 
         for revisions in [&[][..], &[history.find(object).unwrap()]] {
             let verdicts =
-                HookOrJob { object, namespace: "shop", revisions, kept }.decide(Ok(None));
+                HookOrJob { object, namespace: "shop", revisions, kept, may_be_deleted: false }
+                    .decide(Ok(None));
             assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));
         }
     }

@@ -14,11 +14,11 @@ use belay_workload::{
     version::Version,
 };
 
-use self::versions::version_of;
-pub use self::versions::{compare, is_higher};
-pub(crate) use self::versions::{is_pinned, is_same_version, without_needless_digest};
+pub use self::versions::{compare, is_higher, is_same_version};
+pub(crate) use self::versions::{is_pinned, version_of, without_needless_digest};
 use super::{
-    ImageDecision, ImageQuestion, ImageVerdict, Settings, history::ChartChange, parse_image, tag_of,
+    ImageDecision, ImageQuestion, ImageVerdict, Settings, chart_tag::ChartTag,
+    history::ChartChange, parse_image, tag_of,
 };
 
 /// A workload's live image that is kept instead of the chart's.
@@ -36,6 +36,7 @@ pub struct KeptImage {
     pub group: Option<String>,
     /// Whether the chart has changed the image since the deployed revision.
     pub change: ChartChange,
+    pub chart_tag: ChartTag,
 }
 
 /// Tells the user how to have the chart's images applied.
@@ -52,17 +53,34 @@ impl KeptImage {
         is_higher(&self.chart, &self.live)
     }
 
-    /// Returns a warning if the chart has changed the image and that change is not applied. There
-    /// is none for a placeholder that is not an image reference, which was never meant to run.
+    /// Whether this upgrade may ask for a version that has never been healthy here. Only then does
+    /// `--strict` refuse to override it.
+    pub(crate) fn is_new_request(&self) -> bool {
+        self.change != ChartChange::No && self.chart_tag == ChartTag::Untried
+    }
+
+    /// Whether the workload has run the chart's version, or had left it behind at the last upgrade.
+    pub(crate) fn has_passed_chart(&self) -> bool {
+        self.chart_tag != ChartTag::Untried
+            || (self.change == ChartChange::No && is_higher(&self.live, &self.chart))
+    }
+
+    /// Returns a message if the chart has changed the image, or names a higher version, and that is
+    /// not applied. There is none for a placeholder that is not an image reference, which was never
+    /// meant to run.
+    ///
     /// `unapproved` are the target's versions that wait for an approval.
     pub(crate) fn describe_override(
         &self,
         unapproved: &[String],
         settings: &Settings,
     ) -> Option<String> {
+        if self.chart_tag == ChartTag::CatchingUp {
+            return None;
+        }
         let doubt = match &self.change {
-            ChartChange::No => return None,
-            ChartChange::Yes => String::new(),
+            ChartChange::No if !self.is_behind_chart() => return None,
+            ChartChange::No | ChartChange::Yes => String::new(),
             ChartChange::Unknown(why) => format!(" (the chart's earlier image is unknown: {why})"),
         };
         let chart = parse_image(&self.chart)?;
@@ -105,9 +123,10 @@ impl KeptImage {
     fn how_to_run_chart_image(&self, waiting: Option<&str>, settings: &Settings) -> String {
         let flags =
             format!("-n {}{}", quote(&self.namespace), settings.cluster_flags.for_kubectl());
-        // If the chart has several images, `--accept-image` without a workload's name lowers only a
-        // tag that the same upgrade changes.
-        let accept = if settings.has_several_images && !self.is_behind_chart() {
+        // If the chart has several images, `--accept-image` without a workload's name is certain
+        // to accept only a new version.
+        let is_new_version = self.is_behind_chart() && self.chart_tag == ChartTag::Untried;
+        let accept = if settings.has_several_images && !is_new_version {
             format!("upgrade once with `{}`", accept_option(&self.name))
         } else {
             ACCEPT_ADVICE.to_owned()
@@ -122,6 +141,10 @@ impl KeptImage {
             (Some(target), None) if !self.is_behind_chart() => format!(
                 "To run the chart's image, {accept}. To go back to the last healthy version, use \
                  `kubectl release rollback {target} {flags}`"
+            ),
+            _ if self.chart_tag == ChartTag::Healthy => format!(
+                "The workload was rolled back from that version, so set the chart's tag to the \
+                 running one. To run the chart's image again instead, {accept}"
             ),
             _ => format!("To run the chart's image, {accept}"),
         }
@@ -291,7 +314,8 @@ mod tests {
     #[case::another_digest("main#1", "main#2", ChartChange::Yes, Some(true))]
     #[case::the_bare_tag("main", "main#2", ChartChange::Yes, Some(true))]
     #[case::in_doubt("4.1.0", "4.2.0", ChartChange::Unknown("no record".into()), Some(true))]
-    #[case::unchanged("4.10.0", "4.2.0", ChartChange::No, None)]
+    #[case::unchanged("4.1.0", "4.2.0", ChartChange::No, None)]
+    #[case::unchanged_and_higher("4.10.0", "4.2.0", ChartChange::No, Some(false))]
     #[case::what_runs("4.2.0", "4.2.0", ChartChange::Yes, None)]
     #[case::what_runs_with_a_digest("4.2.0", "4.2.0#1", ChartChange::Yes, None)]
     #[case::a_placeholder("TO BE SET", "4.2.0", ChartChange::Yes, None)]
@@ -309,8 +333,8 @@ mod tests {
             chart: image(chart),
             live: image(live),
             target: Some("tills".to_owned()),
-            group: None,
             change,
+            ..KeptImage::default()
         };
         let cluster_flags = belay_api::shell::ClusterFlags::default().with("context", None, ["a"]);
         let settings = Settings { cluster_flags, ..Settings::default() };

@@ -15,6 +15,7 @@
 pub mod accept;
 pub mod by_hand;
 pub mod chart;
+pub mod chart_tag;
 pub mod chart_value;
 mod comparison;
 mod field;

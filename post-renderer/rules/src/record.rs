@@ -85,7 +85,7 @@ impl Record {
 
     /// Whether the chart probably rendered this image's tag or digest. A default does not count if
     /// the user's values may override it.
-    pub(crate) fn has_probably_rendered(&self, image: &str) -> bool {
+    pub fn has_probably_rendered(&self, image: &str) -> bool {
         let sources =
             if self.image_overrides.is_empty() { &self.sources } else { &self.image_overrides };
         let tag_or_digest = image.rsplit(':').next().unwrap_or(image);

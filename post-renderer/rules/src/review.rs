@@ -178,14 +178,14 @@ impl<'a> Chart<'a> {
 
         let mut messages = Messages::default();
         let mut overridden = BTreeSet::new();
-        for Override { image, warning, .. } in overrides {
+        for Override { image, warning, is_harmful, .. } in overrides {
             let application =
                 applications.iter().find(|application| application.workload_of(image).is_some());
             let main_workload = match application {
                 Some(application) => application.main_workload.to_string(),
                 None => image.workload_name(),
             };
-            messages.add(&main_workload, Advice { is_harmful: true, sentence: warning });
+            messages.add(&main_workload, Advice { is_harmful, sentence: warning });
             overridden.insert(main_workload);
         }
 

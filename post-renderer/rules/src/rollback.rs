@@ -4,19 +4,21 @@
 //! lacks it. A rollback runs no post-renderer. A stripped field survives it only while the object
 //! exists and a manager other than Helm owns the field.
 
+mod way_back;
+
 use belay_api::shell::quote;
 use belay_ownership::{Element, FieldPath};
 use belay_workload::WorkloadKind;
 use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
+pub use self::way_back::{ReplacedImage, how_to_go_back, how_to_undo_despite_conflict};
 use super::{
     ApplyMode, Comparison, FetchError, OwnershipError, Settings,
     chart_value::ChartValue,
     history::PreviousObject,
     item_index,
     object::{enclosing_items, is_image_field, items, kind_and_name, set_field},
-    record::Record,
 };
 
 /// What to say when a release gets its first stripped revision.
@@ -248,18 +250,4 @@ fn json_pointer(mut value: &Value, path: &FieldPath) -> Option<PointerBuf> {
         }
     }
     Some(pointer)
-}
-
-/// Says how to return to a revision without `helm rollback`, which works even if fields were
-/// stripped.
-pub fn how_to_go_back(record: &Record, settings: &Settings) -> String {
-    format!(
-        "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the values \
-         from `helm get values {} -n {} --revision {} -o yaml{}`",
-        record.chart_and_version(),
-        quote(&record.name),
-        quote(&record.namespace),
-        record.revision,
-        settings.cluster_flags.for_helm(),
-    )
 }

@@ -236,16 +236,23 @@ impl Cluster {
         self.send(request, object.to_string().into_bytes().into()).await
     }
 
-    /// Whether validation and admission accept `object` in a forced dry run. `None` if the answer
+    /// Whether validation and admission accept `object` in a forced dry run. Fails if the answer
     /// does not tell.
-    pub(crate) async fn accepts(&self, path: &str, object: &Value, manager: &str) -> Option<bool> {
-        let response = self.try_apply(path, object, manager, OnConflict::Force).await.ok()?;
-        match response.status {
-            StatusCode::OK | StatusCode::CREATED => Some(true),
-            StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN | StatusCode::UNPROCESSABLE_ENTITY => {
-                Some(false)
-            }
-            _ => None,
+    pub(crate) async fn accepts(
+        &self,
+        path: &str,
+        object: &Value,
+        manager: &str,
+    ) -> Result<bool, FetchError> {
+        let ApiResponse { status, body } =
+            self.try_apply(path, object, manager, OnConflict::Force).await?;
+        // Authorization and admission both answer 403, and only the message tells them apart.
+        let lacks_permission = String::from_utf8_lossy(&body).contains("cannot patch resource");
+        match status {
+            StatusCode::OK | StatusCode::CREATED => Ok(true),
+            StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Ok(false),
+            StatusCode::FORBIDDEN if !lacks_permission => Ok(false),
+            _ => Err(self.status_error(status, &body, &format!("\"patch\" on {path}"))),
         }
     }
 

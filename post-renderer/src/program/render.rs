@@ -69,7 +69,7 @@ fn run_steps<'i>(
 
     let mut decisions = Decisions::draft(&run, &related, report)?;
     check::give_up_invalid_values(&run, &reader, &related, &mut decisions.fields);
-    decisions.complete(&run, report)?;
+    decisions.complete(&run, &related, report)?;
 
     let output = edit::apply(&run, manifest, &decisions, report)?;
     check::check_output(&run, &reader, &related, &decisions, &output, report)?;

@@ -14,6 +14,8 @@ use crate::limits;
 /// The default field manager for the images of followed containers and the workload's `release`
 /// annotation.
 pub const IMAGE_FIELD_MANAGER: &str = "belay-operator";
+/// The field manager of the annotations that the operator does not apply with the images.
+pub const ANNOTATIONS_FIELD_MANAGER: &str = "belay";
 /// The field manager that pauses a ScaledObject.
 pub const PAUSE_FIELD_MANAGER: &str = "belay-operator-pause";
 /// The field manager for the operator's writes to Belay's own kinds, above all to their status.

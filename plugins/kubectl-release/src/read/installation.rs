@@ -68,6 +68,6 @@ impl Cluster {
             .map(|target| self.read_snapshot(&target.namespace, &target.name, parts))
             .collect();
         let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
-        Installation::new(record, chart, containers, &snapshots, prefix, &self.flags)
+        Installation::new(&record, chart, containers, &snapshots, prefix, &self.flags)
     }
 }

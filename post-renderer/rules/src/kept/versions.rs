@@ -32,7 +32,7 @@ pub fn is_higher(image: &str, other: &str) -> bool {
 }
 
 /// Parses the version in an image's tag, where `_` stands for the `+` before build metadata.
-pub(super) fn version_of(image: &str) -> Option<Version> {
+pub(crate) fn version_of(image: &str) -> Option<Version> {
     let tag = tag_of(image)?;
     let version = Version::parse(&tag.replacen('_', "+", 1)).or_else(|| Version::find(&tag))?;
     if version.may_be_commit() { None } else { Some(version) }
@@ -48,7 +48,7 @@ pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
 }
 
 /// Whether two images are the same, but for a digest that only one of them has.
-pub(crate) fn is_same_version(left: &str, right: &str) -> bool {
+pub fn is_same_version(left: &str, right: &str) -> bool {
     left == right || is_pinned(left, right) || is_pinned(right, left)
 }
 

@@ -6,6 +6,8 @@
 use crate::{
     Settings,
     chart::{Chart, ChartWorkload, Runs},
+    chart_tag::ChartTag,
+    history::ChartChange,
     kept::KeptImage,
     tag_of,
 };
@@ -15,6 +17,8 @@ use crate::{
 pub struct Override<'k> {
     pub(super) image: &'k KeptImage,
     pub(super) warning: String,
+    /// Whether `--strict` refuses the upgrade.
+    pub(super) is_harmful: bool,
     /// The other members of its group, for which the same step works.
     others: Vec<&'k str>,
 }
@@ -33,21 +37,37 @@ impl Chart<'_> {
             let Some(warning) = self.warning_for(image, unapproved(image), settings) else {
                 continue;
             };
-            match overrides.iter_mut().find(|earlier| moves_with(image, earlier.image)) {
-                // Another container of the same workload adds nothing to the warning.
-                Some(earlier) if earlier.image.name == image.name => {}
-                Some(earlier) => earlier.others.push(&image.name),
-                None => overrides.push(Override { image, warning, others: Vec::new() }),
+            let is_harmful = image.is_new_request();
+            let Some(earlier) =
+                overrides.iter_mut().find(|earlier| moves_with(image, earlier.image))
+            else {
+                overrides.push(Override { image, warning, is_harmful, others: Vec::new() });
+                continue;
+            };
+
+            // A member without pods shares the verdict of the others.
+            if image.chart_tag != ChartTag::Untried {
+                earlier.is_harmful = false;
+            } else if earlier.image.chart_tag == ChartTag::Untried {
+                earlier.is_harmful |= is_harmful;
+            }
+            // Another container of the same workload adds nothing to the warning.
+            if earlier.image.name != image.name {
+                earlier.others.push(&image.name);
             }
         }
 
-        for Override { image, warning, others } in &mut overrides {
+        for Override { image, warning, others, .. } in &mut overrides {
             others.dedup();
             if !others.is_empty() {
                 *warning =
                     format!("{warning}. That also covers {} in its group", others.join(", "));
             }
-            if settings.helm_hides_hooks && image.is_behind_chart() {
+            // With an unchanged chart, `skew` names the hook.
+            if settings.helm_hides_hooks
+                && image.is_behind_chart()
+                && image.change != ChartChange::No
+            {
                 let hooks = self.describe_hooks(image, kept);
                 *warning = format!(
                     "{warning}. Helm 3 hides hooks from post-renderers, so the chart's version \
@@ -114,7 +134,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{chart::tests::workloads, history::ChartChange, review::skew::Advice};
+    use crate::{chart::tests::workloads, review::skew::Advice};
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]
@@ -153,6 +173,7 @@ mod tests {
             target: Some(workload.name.clone()),
             group: workload.settings.get("group").cloned(),
             change: ChartChange::Yes,
+            chart_tag: ChartTag::Untried,
         });
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: None };

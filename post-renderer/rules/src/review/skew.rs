@@ -8,6 +8,7 @@ use belay_workload::WorkloadKind;
 use super::application::Application;
 use crate::{
     chart::ChartWorkload,
+    chart_tag::ChartTag,
     history::ChartChange,
     kept::{
         ACCEPT_ADVICE, KeptImage, find_image_to_copy, is_higher, is_same_version,
@@ -87,7 +88,8 @@ pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Opt
         .collect();
     let version = without_repository(without_needless_digest(&running.live, &running.chart));
     Some(Advice {
-        is_harmful: may_have_changed && uses.iter().any(|other| other.goes_ahead_of(running)),
+        is_harmful: running.is_new_request()
+            && uses.iter().any(|other| other.goes_ahead_of(running)),
         sentence: format!("{reference}: it runs {version}, but {}", others.join(", and ")),
     })
 }
@@ -184,7 +186,7 @@ pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<
     let accept =
         if kept.is_behind_chart() { format!(", or {ACCEPT_ADVICE}") } else { String::new() };
     Some(Advice {
-        is_harmful: kept.is_behind_chart(),
+        is_harmful: kept.is_behind_chart() && kept.chart_tag == ChartTag::Untried,
         sentence: format!(
             "the hook {} {} runs {} and {} runs {}, because Helm 3 hides hooks from \
              post-renderers. To run one version, use Helm 4, or set the chart's tag to the running \
@@ -248,6 +250,7 @@ mod tests {
             target: Some("web".to_owned()),
             group: None,
             change: ChartChange::Yes,
+            chart_tag: ChartTag::Untried,
         }];
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };

@@ -7,12 +7,13 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    ApplyMode,
+    ApplyMode, FetchError,
     history::{History, PreviousObject},
     hooks::is_hook,
     jobs,
     kept::KeptImage,
-    rollback::{self, Danger, LeftBehind, Upgrade},
+    record::Record,
+    rollback::{self, Danger, LeftBehind, ReplacedImage, Upgrade},
 };
 use belay_workload::WorkloadKind;
 use memchr::memmem::Finder;
@@ -97,8 +98,14 @@ impl RollbackCheck<'_> {
         }
 
         self.check_stripped(history, &stripped, output, report)?;
-        if rolls_back_on_failure {
-            report.warn(deployed.iter().filter_map(|object| self.describe_outdated_image(*object)));
+        for previous in deployed {
+            let Some(outdated) = self.find_outdated_image(previous) else { continue };
+            if rolls_back_on_failure {
+                self.check_automatic_rollback(previous, outdated, report);
+            } else if self.would_conflict() && outdated.target.is_some() {
+                report.hint([rollback::how_to_undo_despite_conflict(previous.record(), settings)]);
+                break;
+            }
         }
         Ok(())
     }
@@ -162,7 +169,7 @@ impl RollbackCheck<'_> {
         if let Some(first) = stripped.first()
             && !dangers.is_empty()
         {
-            let advice = rollback::how_to_go_back(first.record(), settings);
+            let advice = self.how_to_go_back(first.record());
             return Err(RunError::RollbackWouldFail { dangers, advice });
         }
         Ok(())
@@ -170,7 +177,7 @@ impl RollbackCheck<'_> {
 
     fn report_danger(&self, danger: &Danger, previous: PreviousObject<'_>, report: &mut Report) {
         let record = previous.record();
-        let advice = rollback::how_to_go_back(record, &self.run.settings);
+        let advice = self.how_to_go_back(record);
 
         // An image is accepted if an option lets the chart's image replace the running one. There
         // is no safer way to apply such an image, so `--strict` must not refuse it.
@@ -182,53 +189,82 @@ impl RollbackCheck<'_> {
         }
     }
 
+    fn how_to_go_back(&self, record: &Record) -> String {
+        let mut replaced = Vec::new();
+        for pod in &self.decisions.pods {
+            let workload = pod.workload;
+            for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
+                replaced.extend(workload.live_image(container).map(|live| ReplacedImage {
+                    question: workload.question(container),
+                    live,
+                    target: workload.target_name(),
+                    group: workload.upcoming_annotation(AnnotationKey::Group),
+                }));
+            }
+        }
+        rollback::how_to_go_back(record, &replaced, &self.run.settings)
+    }
+
     /// Whether the API server rejects the upgraded object only because of the fields that stay on
     /// it. Those were stripped earlier, so Helm does not remove them when the chart drops them.
     fn makes_upgrade_fail(&self, path: &str, left_behind: &LeftBehind) -> bool {
         let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
         let accepts =
             |object| runtime.block_on(cluster.accepts(path, object, &left_behind.manager));
-        accepts(&left_behind.with_fields) == Some(false)
-            && accepts(&left_behind.without_fields) == Some(true)
+        accepts(&left_behind.with_fields) == Ok(false)
+            && accepts(&left_behind.without_fields) == Ok(true)
     }
 
-    /// Whether admission refuses a dry run of the image that the revision has in place of a kept
-    /// one.
-    fn is_refused_by_admission(&self, previous: PreviousObject<'_>, kept: &KeptImage) -> bool {
+    /// Whether the API server accepts a dry run of the image that the revision has in place of a
+    /// kept one. Returns `None` if there is nothing to try it on.
+    fn try_stored_image(
+        &self,
+        previous: PreviousObject<'_>,
+        kept: &KeptImage,
+    ) -> Option<Result<bool, FetchError>> {
         let reference = ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
         let live = self.reader.read_objects(self.run.observed, &[reference]).pop();
-        let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return false };
-        let Some(Connection { cluster, runtime }) = &self.reader.connection else { return false };
-        let Ok(kind) = reference.kind.parse::<WorkloadKind>() else { return false };
+        let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return None };
+        let Connection { cluster, runtime } = self.reader.connection.as_ref()?;
+        let kind: WorkloadKind = reference.kind.parse().ok()?;
         let images = jobs::images(previous.object());
-        let Some(stored) = images.iter().find(|image| image.container == kept.container) else {
-            return false;
-        };
+        let stored = images.iter().find(|image| image.container == kept.container)?;
 
         let pod = json!({ stored.list: [{ "name": stored.container, "image": stored.image }] });
         let mut object = kind.with_pod_spec(pod);
         object["apiVersion"] = reference.api_version.into();
         object["kind"] = reference.kind.into();
         object["metadata"] = json!({ "name": reference.name });
-        runtime.block_on(cluster.accepts(&path, &object, ROLLBACK_CHECK_MANAGER)) == Some(false)
+        Some(runtime.block_on(cluster.accepts(&path, &object, ROLLBACK_CHECK_MANAGER)))
     }
 
-    /// Returns a warning if the revision has an image that is no longer the live one, unless
-    /// Helm can write it and the operator then repairs that.
-    fn describe_outdated_image(&self, previous: PreviousObject<'_>) -> Option<String> {
+    /// Finds a kept image for which the revision has another one.
+    fn find_outdated_image(&self, previous: PreviousObject<'_>) -> Option<&KeptImage> {
         let ObjectRef { kind, namespace, name, .. } =
             ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
         let workload = format!("{kind} {namespace}/{name}");
         let images = jobs::images(previous.object());
-        let outdated = self.decisions.kept.iter().find(|kept| {
+        self.decisions.kept.iter().find(|kept| {
             kept.workload_name() == workload
                 && images
                     .iter()
                     .any(|stored| stored.container == kept.container && stored.image != kept.live)
-        })?;
+        })
+    }
 
-        let conflicts =
-            self.run.settings.apply == ApplyMode::ServerSide && !self.run.settings.force_conflicts;
+    /// Whether Helm, with this run's flags, fails on an image that the operator owns.
+    fn would_conflict(&self) -> bool {
+        self.run.settings.apply == ApplyMode::ServerSide && !self.run.settings.force_conflicts
+    }
+
+    /// Warns of an outdated image, unless Helm can write it and the operator then repairs that.
+    fn check_automatic_rollback(
+        &self,
+        previous: PreviousObject<'_>,
+        outdated: &KeptImage,
+        report: &mut Report,
+    ) {
+        let workload = outdated.workload_name();
         let annotations = &previous.object()["metadata"]["annotations"];
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
         // The operator puts the running version back only on a workload that it follows, either
@@ -237,21 +273,29 @@ impl RollbackCheck<'_> {
 
         let harm = if !is_repaired {
             "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)"
-        } else if conflicts {
+        } else if self.would_conflict() {
             "conflict and leave the new values live. Add --force-conflicts: the rollback then \
              works, and the operator puts the image right"
-        } else if self.is_refused_by_admission(previous, outdated) {
+        } else {
+            let answer = self.try_stored_image(previous, outdated);
+            if let Some(Err(FetchError::Forbidden(why))) = &answer {
+                report.hint([format!(
+                    "{workload}: belay could not check whether a rollback would work, because this \
+                     account lacks a permission: {why}"
+                )]);
+            }
+            if answer != Some(Ok(false)) {
+                return;
+            }
             "be refused by an admission policy, such as helmGuard=deny, and leave the new values \
              live. Install Belay's chart with helmGuard=keep, or make this upgrade without \
              --rollback-on-failure (--atomic)"
-        } else {
-            return None;
         };
-        Some(format!(
+        report.warn([format!(
             "Helm rolls back on failure, without belay: revision {} has another image for \
              {workload}, so that rollback would {harm}",
             previous.record().revision
-        ))
+        )]);
     }
 }
 

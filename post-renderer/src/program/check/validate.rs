@@ -62,7 +62,7 @@ async fn find_refused_values(
     let path = (*dry_run_path)?;
     let manager = comparison.helm_manager(&run.settings);
     let accepts = async |kept: &[&FieldPath]| {
-        cluster.accepts(path, &comparison.with_kept_values(fields, kept), manager).await
+        cluster.accepts(path, &comparison.with_kept_values(fields, kept), manager).await.ok()
     };
     // Give up values only if the object is invalid with them, and valid without them.
     if accepts(&kept).await? || !accepts(&[]).await? {

@@ -212,8 +212,14 @@ fn decide_jobs(
         let revisions =
             if is_hook(&object.value) { Vec::new() } else { run.revisions.find_all(&object.value) };
         let namespace = reference.namespace;
-        let hook_or_job =
-            HookOrJob { object: &object.value, namespace, revisions: &revisions, kept };
+        let may_be_deleted = run.settings.objects_may_be_deleted;
+        let hook_or_job = HookOrJob {
+            object: &object.value,
+            namespace,
+            revisions: &revisions,
+            kept,
+            may_be_deleted,
+        };
         if !hook_or_job.needs_decision() {
             continue;
         }

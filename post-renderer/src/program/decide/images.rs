@@ -3,14 +3,15 @@
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Followed, ImageDecision, ImageVerdict, LiveState,
-    accept::{self, AcceptImage},
     chart_value::ChartValue,
-    history::ChartChange,
     kept::{self, Following, KeptImage},
     recreated,
 };
 
-use super::{ChartValueComment, FieldLocation};
+use super::{
+    ChartValueComment, FieldLocation, accept,
+    change::{change_in_chart, classify_tag},
+};
 use crate::{
     program::{
         process::error::RunError,
@@ -33,7 +34,9 @@ impl<'a> PodVerdicts<'a> {
         self.workload.scanned.containers.iter().zip(&self.verdicts)
     }
 
-    fn containers_mut(&mut self) -> impl Iterator<Item = (&'a Container, &mut ImageVerdict)> {
+    pub(super) fn containers_mut(
+        &mut self,
+    ) -> impl Iterator<Item = (&'a Container, &mut ImageVerdict)> {
         self.workload.scanned.containers.iter().zip(&mut self.verdicts)
     }
 
@@ -80,17 +83,14 @@ pub(super) fn decide<'a>(
         return Ok(pods);
     }
 
-    let kept = kept_images(run, &pods);
+    let kept = kept_images(run, related, &pods);
     for pod in &mut pods {
         join_group(pod, &kept);
         align_containers(pod);
     }
 
     if run.settings.accept_image.is_given() {
-        check_accepted_names(run)?;
-        for pod in &mut pods {
-            accept(run, pod, report);
-        }
+        accept::apply(run, related, &mut pods, report)?;
     }
     Ok(pods)
 }
@@ -186,34 +186,6 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
     }
 }
 
-/// Fails if `--accept-image` names a workload that the chart lacks. With a misspelt name, Helm
-/// would apply the new settings without the version that needs them.
-fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
-    let AcceptImage::Named(values) = &run.settings.accept_image else { return Ok(()) };
-    for value in values {
-        let is_in_chart = run.non_hook_workloads().any(|workload| {
-            accept::names_workload(value, workload.scanned.kind.as_str(), workload.name())
-        });
-        if !is_in_chart {
-            let workloads =
-                run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();
-            return Err(RunError::NoSuchWorkload { name: value.clone(), workloads });
-        }
-    }
-    Ok(())
-}
-
-fn accept(run: &Run<'_>, pod: &mut PodVerdicts<'_>, report: &mut Report) {
-    let workload = pod.workload;
-    for (container, verdict) in pod.containers_mut() {
-        let question = workload.question(container);
-        let following = workload.following(container);
-        // Any change of the chart counts here, even one to the live image.
-        let change = change_in_chart(run, workload, container, None);
-        report.hint(accept::decide(&question, verdict, following, &change, &run.settings));
-    }
-}
-
 /// The group in which Belay follows this container after the upgrade.
 fn upcoming_group<'a>(workload: &Workload<'a>, container: &Container) -> Option<&'a str> {
     if workload.following(container) == Following::No || workload.is_only_observed() {
@@ -239,12 +211,16 @@ fn find_image_of_group<'k>(
 }
 
 /// Collects the live images that the verdicts keep.
-pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptImage> {
+pub(super) fn kept_images(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    pods: &[PodVerdicts<'_>],
+) -> Vec<KeptImage> {
     let mut kept = Vec::new();
     let mut containers = Vec::new();
     for pod in pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
         for (container, verdict) in pod.containers() {
-            if let Some(image) = kept_image(run, pod.workload, container, verdict) {
+            if let Some(image) = kept_image(run, related, pod.workload, container, verdict) {
                 kept.push(image);
                 containers.push((pod.workload, container));
             }
@@ -254,8 +230,10 @@ pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptIm
     // A new member has no earlier image. It counts as changed if the image that it copies does.
     for (index, (workload, container)) in containers.into_iter().enumerate() {
         if workload.live().is_none() {
-            let copied = find_image_of_group(workload, container, &kept);
-            kept[index].change = copied.map(|copied| copied.change.clone()).unwrap_or_default();
+            let copied =
+                find_image_of_group(workload, container, &kept).cloned().unwrap_or_default();
+            kept[index].change = copied.change;
+            kept[index].chart_tag = copied.chart_tag;
         }
     }
     kept
@@ -263,6 +241,7 @@ pub(super) fn kept_images(run: &Run<'_>, pods: &[PodVerdicts<'_>]) -> Vec<KeptIm
 
 fn kept_image<'a>(
     run: &Run<'_>,
+    related: &RelatedObjects<'_>,
     workload: &Workload<'a>,
     container: &'a Container,
     verdict: &ImageVerdict,
@@ -282,40 +261,8 @@ fn kept_image<'a>(
         target: if is_followed { workload.target_name() } else { None },
         group: upcoming_group(workload, container).map(str::to_owned),
         change: change_in_chart(run, workload, container, Some(live)),
+        chart_tag: classify_tag(related, workload, container, live),
     })
-}
-
-/// Whether the chart has changed a container's image since the deployed revision. A change to
-/// `live`, if that is given, does not count.
-fn change_in_chart(
-    run: &Run<'_>,
-    workload: &Workload<'_>,
-    container: &Container,
-    live: Option<&str>,
-) -> ChartChange {
-    let Some(chart) = container.image.as_deref() else { return ChartChange::No };
-    if Some(chart) == live {
-        return ChartChange::No;
-    }
-    if !run.context.is_deploying() && run.observed.newest_record().is_err() {
-        // Without Helm, there may never be a revision to compare with. Only a higher version is
-        // certainly a change.
-        let is_higher = live.is_some_and(|live| kept::is_higher(chart, live));
-        return if is_higher { ChartChange::Yes } else { ChartChange::No };
-    }
-
-    let previous = match &workload.previous {
-        Ok(previous) => previous,
-        Err(why) => return ChartChange::Unknown(why.to_string()),
-    };
-    let change_of = |name| previous.change_of(&workload.scanned.kind.image_path(name), chart);
-
-    // A new container has no earlier image. It counts as unchanged if another one in its pod is.
-    let is_new = workload.live_image(container).is_none();
-    if is_new && workload.followed_now.iter().any(|name| change_of(name) == ChartChange::No) {
-        return ChartChange::No;
-    }
-    change_of(&container.full_name())
 }
 
 /// The YAML comments that record the chart's images. Helm stores only `belay`'s output, so without

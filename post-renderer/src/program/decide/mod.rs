@@ -4,7 +4,9 @@
 //! A verdict here is such an answer: the decision to preserve, strip or pass a value, or to fail
 //! the run, together with its reason. It has nothing to do with the verdict on a rollout.
 
+mod accept;
 mod annotations;
+mod change;
 mod fields;
 mod images;
 mod reporting;
@@ -71,7 +73,7 @@ impl<'a> Decisions<'a> {
             decisions.pods = images::decide(run, related, report)?;
         }
         if !run.context.cli.offline && decisions.failures().is_empty() {
-            let kept = images::kept_images(run, &decisions.pods);
+            let kept = images::kept_images(run, related, &decisions.pods);
             decisions.fields = fields::decide(run, related, &kept, report);
         }
         Ok(decisions)
@@ -82,6 +84,7 @@ impl<'a> Decisions<'a> {
     pub(crate) fn complete(
         &mut self,
         run: &'a Run<'a>,
+        related: &RelatedObjects<'_>,
         report: &mut Report,
     ) -> Result<(), RunError> {
         // Helm prints the manifests of a dry run, so they must not get the live values of Secrets.
@@ -97,7 +100,7 @@ impl<'a> Decisions<'a> {
         // collected.
         self.merge_image_verdicts(|verdict| verdict.container.is_none());
         if self.failures().is_empty() {
-            self.kept = images::kept_images(run, &self.pods);
+            self.kept = images::kept_images(run, related, &self.pods);
         }
         self.merge_image_verdicts(|verdict| verdict.container.is_some());
 

@@ -168,8 +168,13 @@ fn parts_for_helm(
             parts.push(HandedPart::Container(name.clone()));
         }
     }
+    for key in AnnotationKey::of_workloads() {
+        if workload.differing_setting(key).is_some_and(|setting| setting.is_put_back) {
+            parts.push(HandedPart::PutBack(context.cli.annotation_prefix.key(key)));
+        }
+    }
     // With `--force-conflicts`, Helm takes over images and settings by itself. That flag does not
-    // remove what another manager owns, so the containers above are still needed.
+    // remove what another manager owns, so the parts above are still needed.
     if settings.force_conflicts {
         return parts;
     }

@@ -5,18 +5,19 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use belay_api::shell::ClusterFlags;
+use belay_api::{Release, shell::ClusterFlags};
 use belay_connect::redact::without_user;
 use belay_render_rules::{FetchError, hooks, replicas::ApiKind};
 use jiff::Timestamp;
+use kube::Resource as _;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::{Observed, RecordsError, is_always_read, observed::ObjectPair};
+use super::{Observed, RecordsError, TargetKey, is_always_read, observed::ObjectPair};
 use crate::{
     cluster::{
         self, Cluster, FetchedObject, LiveWorkload, ObjectRef, Records, SavedObjects, WorkloadKey,
-        WorkloadRead,
+        WorkloadRead, concurrently,
     },
     locate::{self, Access, Source, Sourced},
     program::{Context, cli::Fields, process::error::RunError},
@@ -69,15 +70,43 @@ impl Reader {
         Some(FetchedObject { value: value.clone(), path: None })
     }
 
-    /// Lists a kind in a namespace. The selector does not apply to the `--live` file.
+    /// Lists the Releases of each target.
+    pub(super) fn list_releases(
+        &self,
+        targets: &[TargetKey],
+    ) -> Vec<Result<Vec<Value>, FetchError>> {
+        let kind = ApiKind {
+            api_version: &Release::api_version(&()),
+            kind: &Release::kind(&()),
+            plural: &Release::plural(&()),
+        };
+        let Some(Connection { cluster, runtime }) = &self.connection else {
+            return targets.iter().map(|target| self.list(kind, &target.namespace)).collect();
+        };
+
+        let list = async |target: &TargetKey| {
+            let selector = format!("config.targetName={}", target.name);
+            cluster.list(kind, &target.namespace, Some(&selector)).await
+        };
+        let Some((first, others)) = targets.split_first() else { return Vec::new() };
+        let mut lists = vec![runtime.block_on(list(first))];
+        // After a failure, the other lists would most likely fail too, and Helm would wait for each.
+        match lists[0].clone() {
+            Ok(_) => lists
+                .extend(runtime.block_on(concurrently(others.iter().map(|target| list(target))))),
+            failure => lists.resize(targets.len(), failure),
+        }
+        lists
+    }
+
+    /// Lists a kind in a namespace.
     pub(super) fn list(
         &self,
         resource: ApiKind<'_>,
         namespace: &str,
-        field_selector: Option<&str>,
     ) -> Result<Vec<Value>, FetchError> {
         if let Some(Connection { cluster, runtime }) = &self.connection {
-            return runtime.block_on(cluster.list(resource, namespace, field_selector));
+            return runtime.block_on(cluster.list(resource, namespace, None));
         }
 
         let kind = resource.kind;

@@ -8,10 +8,11 @@ use belay_api::{
 use belay_ownership::conflict::ReportedConflict;
 use belay_render_rules::{
     Comparison, FetchError, SharedFields,
+    history::ChartChange,
     hooks::is_hook,
     jobs,
-    kept::is_higher,
-    replicas::{self, AUTOSCALERS, ApiKind, AutoscalerSearch, Replicas},
+    kept::{is_higher, is_same_version},
+    replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
 };
 use kube::Resource as _;
 use memchr::memmem::{self, Finder};
@@ -71,7 +72,7 @@ pub(crate) struct RelatedObjects<'a> {
     pub(crate) jobs: Vec<RenderedJob>,
     pub(crate) scaled: Vec<ScaledWorkload<'a>>,
     pub(crate) shared: Vec<SharedObject<'a>>,
-    /// The Releases of the targets whose workload does not exist.
+    /// The Releases of the targets whose workload does not exist, or whose chart names another tag.
     pub(crate) releases: BTreeMap<TargetKey, Vec<Release>>,
     /// The versions that wait for an approval, for the targets whose chart names a higher version.
     pub(crate) unapproved: BTreeMap<TargetKey, Vec<String>>,
@@ -108,20 +109,23 @@ impl<'a> RelatedObjects<'a> {
         Ok(related)
     }
 
-    /// Reads the Releases of each target whose workload does not exist, so that the workload can be
-    /// created with the version that it ran before.
+    /// Reads the Releases that say which version a deleted workload ran, and whether a tag of the
+    /// chart has been healthy. An upgrade that changes no tag usually needs none.
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
-        let kind = ApiKind {
-            api_version: &Release::api_version(&()),
-            kind: &Release::kind(&()),
-            plural: &Release::plural(&()),
-        };
-        for workload in run.non_hook_workloads().filter(|workload| workload.is_missing()) {
-            let Some(target) = workload.target_key() else { continue };
-            let selector = format!("config.targetName={}", target.name);
-            match reader.list(kind, workload.namespace, Some(&selector)) {
+        let (workloads, targets): (Vec<_>, Vec<_>) = run
+            .non_hook_workloads()
+            .filter(|workload| {
+                workload.is_missing() || is_behind_chart(workload) || has_changed_tag(workload)
+            })
+            .filter_map(|workload| Some((workload, workload.target_key()?)))
+            .unzip();
+
+        let lists = reader.list_releases(&targets);
+        let mut note = None;
+        for ((workload, target), list) in workloads.into_iter().zip(targets).zip(lists) {
+            match list {
                 Ok(listed) => {
-                    // The selector does not apply to the `--live` file.
+                    // The `--live` file has the Releases of all targets.
                     let releases = listed
                         .into_iter()
                         .filter(|release| release["config"]["targetName"] == target.name)
@@ -129,16 +133,17 @@ impl<'a> RelatedObjects<'a> {
                         .collect();
                     self.releases.insert(target, releases);
                 }
-                Err(why) => {
-                    report.notes.push(format!(
+                Err(why) if workload.is_missing() && note.is_none() => {
+                    note = Some(format!(
                         "{workload} starts on the chart's image. If a newer version ran before, \
                          the operator restores it, because belay could not list Releases: {why}"
                     ));
-                    // The next list would most likely fail too, and Helm would wait for each.
-                    return;
                 }
+                // Without Releases, the order of the tags decides.
+                Err(_) => {}
             }
         }
+        report.notes.extend(note);
     }
 
     /// Reads which versions wait for an approval. The answer only refines a warning, so a target
@@ -264,6 +269,20 @@ fn is_behind_chart(workload: &Workload<'_>) -> bool {
         })
 }
 
+/// Whether the chart has changed a followed image to another one than the live one.
+fn has_changed_tag(workload: &Workload<'_>) -> bool {
+    workload.followed_containers().any(|container| {
+        let Some(chart) = container.image.as_deref() else { return false };
+        let Some(live) = workload.live_image(container) else { return false };
+        let path = workload.scanned.kind.image_path(&container.full_name());
+        let is_unchanged = workload
+            .previous
+            .as_ref()
+            .is_ok_and(|previous| previous.change_of(&path, chart) == ChartChange::No);
+        !is_unchanged && !is_same_version(chart, live)
+    })
+}
+
 /// Returns the replicas of a workload if the upgrade would change them.
 fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Replicas>, RunError> {
     if let Some(Err(cause)) = workload.fetched {
@@ -308,7 +327,7 @@ fn search_autoscalers<'a>(
 
         let list = lists
             .entry(ListKey { kind: resource.kind, namespace })
-            .or_insert_with(|| reader.list(resource, namespace, None));
+            .or_insert_with(|| reader.list(resource, namespace));
         let listed = list.as_ref().map_err(FetchError::clone).map(|list| {
             let staying = list.iter().filter(|live| {
                 replicas::find_autoscaler([*live], kind, name).is_some()

@@ -5,6 +5,7 @@ use std::fmt;
 use belay_api::{
     NamedValue as _, TargetName,
     annotations::{AnnotationKey, Mode},
+    names::ANNOTATIONS_FIELD_MANAGER,
 };
 use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
@@ -121,6 +122,12 @@ impl<'a> Workload<'a> {
         self.live()?.image(&container.full_name())
     }
 
+    /// The image that the chart rendered in the revision that Helm diffs against.
+    pub(crate) fn earlier_chart_image(&self, container: &Container) -> Option<&'a str> {
+        let path = self.scanned.kind.image_path(&container.full_name());
+        self.previous.as_ref().ok()?.rendered_text(&path)
+    }
+
     /// The name of its target, if Belay follows it after the upgrade.
     pub(crate) fn target_name(&self) -> Option<String> {
         let is_followed = self.upcoming_annotation(AnnotationKey::Repo).is_some();
@@ -172,11 +179,20 @@ impl<'a> Workload<'a> {
             });
         let is_unchanged = !self.revisions.is_empty()
             && self.revisions.iter().all(|revision| revision.has_rendered(&path, &chart.into()));
+        // After an undo, the operator puts the chart's value back, and so becomes its owner.
+        let mut others = owners.iter().filter(|owner| !is_helm(&owner.manager)).peekable();
+        let has_other_owner = others.peek().is_some();
+        let is_put_back = has_other_owner
+            && !is_held_by_person
+            && others.all(|owner| owner.manager == ANNOTATIONS_FIELD_MANAGER)
+            && self.previous.as_ref().is_ok_and(|old| old.has_rendered(&path, &live.into()));
+
         Some(Setting {
             key,
             chart,
             live,
-            is_by_hand: is_held_by_person || owners.iter().any(|owner| !is_helm(&owner.manager)),
+            is_by_hand: is_held_by_person || (has_other_owner && !is_put_back),
+            is_put_back,
             is_unchanged: is_unchanged && !is_undone,
             was_in_manifest: self.previous.as_ref().is_ok_and(|old| !old.stored(&path).is_null()),
         })

@@ -27,3 +27,4 @@ mod tenancy;
 mod undo;
 mod upgrade;
 mod values;
+mod written;

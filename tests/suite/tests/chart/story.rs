@@ -59,7 +59,7 @@ impl Story {
         Ok(story)
     }
 
-    async fn prepare(chart: &'static str, way: Way, guard: &str) -> Result<Self> {
+    pub(crate) async fn prepare(chart: &'static str, way: Way, guard: &str) -> Result<Self> {
         let mut story = Self {
             bed: guarded(guard).await?,
             chart,

@@ -116,9 +116,9 @@ $ kubectl release status web --until ready --timeout 2m
 /// A `gh` that knows one pull request, and logs what happens to it.
 const GH: &str = r#"#!/bin/bash
 case "$1 $2" in
-  'pr list') if [ -e "$HOME/open" ]; then echo 7; fi ;;
-  'pr create') touch "$HOME/open"; echo "$1 $2 $3 $4" >> "$HOME/gh.log" ;;
-  'pr close') rm "$HOME/open"; echo "$1 $2 $3" >> "$HOME/gh.log" ;;
+  'pr list') if [ -e "$HOME/open-${4##*/}" ]; then echo 7; fi ;;
+  'pr create') touch "$HOME/open-${4##*/}"; echo "$1 $2 $3 $4" >> "$HOME/gh.log" ;;
+  'pr close') rm "$HOME"/open-*; echo "$1 $2 $3" >> "$HOME/gh.log" ;;
   *) exit 1 ;;
 esac
 "#;
@@ -129,7 +129,8 @@ const CHECKOUT: &str = r#"
 git init --quiet --bare origin
 git init --quiet author
 printf 'image:\n  tag: %s # by hand\n' "$TAG" > author/values.yaml
-git -C author add values.yaml
+echo 'image: {tag: 1.0.0}' > author/production.yaml
+git -C author add .
 git -C author diff --cached --quiet ||
   git -C author -c user.name=a -c user.email=a@example.com commit --quiet --message "$TAG"
 git -C author push --quiet ../origin HEAD:refs/heads/main
@@ -152,7 +153,8 @@ async fn the_scheduled_job_keeps_one_pull_request_open_while_git_is_behind() -> 
     let mut job = Job::read("github-values")?;
     job.script.insert_str(0, CHECKOUT);
     job.variables["NAMESPACE"] = "shop-job".into();
-    let mut run = async |release: &str, tag_in_git: &str| {
+    let mut run = async |release: &str, file: &str, tag_in_git: &str| {
+        job.variables["VALUES"] = file.into();
         job.variables["RELEASE"] = release.into();
         job.variables["TAG"] = tag_in_git.into();
         job.run(runner, &checksum).await
@@ -164,18 +166,21 @@ async fn the_scheduled_job_keeps_one_pull_request_open_while_git_is_behind() -> 
 
     let mut commits = Vec::new();
     for tag_in_git in ["0.9.0", "0.9.0", "1.0.0"] {
-        let ran = run("web", tag_in_git).await?;
-        ensure!(ran.status.success(), "{ran:?}");
-        commits.push(in_origin(["rev-parse", "belay/shop-job/web"]).await?);
+        // The other environment is up to date, and must not close this one's pull request.
+        for file in ["values.yaml", "production.yaml"] {
+            let ran = run("web", file, tag_in_git).await?;
+            ensure!(ran.status.success(), "{ran:?}");
+        }
+        commits.push(in_origin(["rev-parse", "belay/shop-job/web-8377b3e3"]).await?);
     }
-    let proposed = in_origin(["show", "belay/shop-job/web:values.yaml"]).await?;
+    let proposed = in_origin(["show", "belay/shop-job/web-8377b3e3:values.yaml"]).await?;
     assert_eq!(proposed, "image:\n  tag: 1.0.0 # by hand\n");
     assert_eq!(commits[0], commits[1], "the same change is not pushed again");
 
-    let failed = run("missing", "0.8.0").await?;
+    let failed = run("missing", "values.yaml", "0.8.0").await?;
     let said = String::from_utf8_lossy(&failed.stderr);
     ensure!(!failed.status.success() && said.contains("no Helm release"), "{failed:?}");
     let calls = fs::read_to_string(runner.join("gh.log"))?;
-    assert_eq!(calls, "pr create --head belay/shop-job/web\npr close 7\n");
+    assert_eq!(calls, "pr create --head belay/shop-job/web-8377b3e3\npr close 7\n");
     Ok(())
 }

@@ -24,10 +24,7 @@ const RUNNING: [(&str, &str); 9] = [
     ("api", "service:3.1.0"),
     ("flavoured", "files:1.2.0-alpine"),
     ("mail", "mail:0.10"),
-    (
-        "pinned",
-        "board:1.3.0@sha256:5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef",
-    ),
+    ("pinned", "board:1.3.0"),
     ("prefixed", "proxy:v1.4.0"),
     ("search", "service:3.2.0"),
     ("web", "web:1.10"),
@@ -81,7 +78,10 @@ async fn plain_helm_renders_the_running_images_from_the_written_values(
     has(&run(&[]).await.stderr, &["Belay updates no workload of the Helm release shop"])?;
 
     for (workload, image) in RUNNING {
-        update(&scene, workload, &format!("registry.example/{image}")).await?;
+        // The values have no digest, so they get none.
+        let digest =
+            if workload == "pinned" { format!("@sha256:{:064}", 1) } else { String::new() };
+        update(&scene, workload, &format!("registry.example/{image}{digest}")).await?;
     }
     let running = BTreeSet::from(RUNNING.map(|(_, image)| image));
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{annotations::AnnotationKey, limits};
+use belay_api::{annotations::AnnotationKey, limits, names::ANNOTATIONS_FIELD_MANAGER};
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{RefusalCause, WorkloadFacts},
@@ -20,9 +20,6 @@ use super::{
     refusal::{MAX_MESSAGE, into_refusal},
 };
 use crate::cluster::{RequestError, send::workload_request_builder};
-
-/// The field manager of the annotations that are not applied with the images.
-const ANNOTATIONS_FIELD_MANAGER: &str = "belay";
 
 /// Whether the API server stores the result of an apply.
 #[derive(Clone, Copy, PartialEq, Eq)]

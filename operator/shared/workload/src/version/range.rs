@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use semver::{Comparator, Prerelease, VersionReq};
+use semver::{Comparator, Op, Prerelease, VersionReq};
 
 use super::{InvalidRule, MAX_RULE_LENGTH, Version, display_as_text};
 use crate::text::starts_with_digit;
@@ -37,6 +37,38 @@ impl Range {
             alternative.matches(if compares_suffix { &with_suffix } else { &without_suffix })
         })
     }
+
+    /// Excludes `highest`, and also the versions between `kept` and it if `kept` is given.
+    #[must_use]
+    pub fn without(&self, kept: Option<&Version>, highest: &Version) -> Self {
+        let below = match kept {
+            Some(kept) => comparator(Op::LessEq, kept),
+            None => comparator(Op::Less, highest),
+        };
+        let above = comparator(Op::Greater, highest);
+
+        let mut alternatives = Vec::new();
+        for alternative in &self.alternatives {
+            if !alternative.matches(&highest.to_semver()) {
+                alternatives.push(alternative.clone());
+                continue;
+            }
+            for bound in [&below, &above] {
+                alternatives.push(alternative.comparators.iter().chain([bound]).cloned().collect());
+            }
+        }
+
+        let texts: Vec<_> = alternatives.iter().map(VersionReq::to_string).collect();
+        Self { text: texts.join(" || "), alternatives }
+    }
+}
+
+/// Compares with a version. Only a prerelease keeps its suffix, because `-alpine` changes no order.
+fn comparator(op: Op, version: &Version) -> Comparator {
+    let semver::Version { major, minor, patch, .. } = version.to_semver();
+    let suffix = if version.is_prerelease() { version.dotted_suffix() } else { String::new() };
+    let pre = Prerelease::new(&suffix).unwrap_or_default();
+    Comparator { op, major, minor: Some(minor), patch: Some(patch), pre }
 }
 
 /// Whether the comparator names this version with some suffix, as `>=2.0.0-rc.2` does for 2.0.0.
@@ -166,6 +198,24 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+
+    #[rstest]
+    #[case("^1", Some("1.1.0"), "1.3.0", "^1, <=1.1.0 || ^1, >1.3.0")]
+    #[case("*", None, "1.2.0-alpine", "<1.2.0 || >1.2.0")]
+    #[case("^1 || 2.x", None, "2.1.0-rc1", "^1 || 2.*, <2.1.0-rc.1 || 2.*, >2.1.0-rc.1")]
+    fn blocked_versions_can_be_cut_out(
+        #[case] range: Range,
+        #[case] kept: Option<&str>,
+        #[case] highest: &str,
+        #[case] expected: &str,
+    ) {
+        let highest = Version::parse(highest).unwrap();
+
+        let text = range.without(kept.and_then(Version::parse).as_ref(), &highest).to_string();
+
+        assert_eq!(text, expected);
+        assert!(!text.parse::<Range>().unwrap().contains(&highest));
+    }
 
     #[rstest]
     #[case("^1.9", "1.9.0", true)]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::AnnotationPrefix;
 use belay_engine::{annotations::ContainerName, image::ImageRef};
+use belay_render_rules::{chart::ChartWorkload, jobs};
 use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -32,6 +33,7 @@ pub struct Chart {
     pub app_version: String,
     /// The main chart's templates. Helm does not store those of subcharts.
     pub templates: Templates,
+    hooks: Vec<StoredHook>,
 }
 
 impl Chart {
@@ -66,6 +68,8 @@ pub struct ChartContainer {
     pub template: String,
     /// The label `app.kubernetes.io/version`, the only trace of a subchart's `appVersion`.
     pub version_label: Option<String>,
+    /// Whether it is in a hook, Job or CronJob, to which the post-renderer gives a workload's image.
+    pub is_job: bool,
 }
 
 impl ChartContainer {
@@ -74,7 +78,7 @@ impl ChartContainer {
     }
 }
 
-/// All containers of a revision, with the images from before the post-renderer.
+/// The containers of a revision's manifest, with the images from before the post-renderer.
 pub fn containers(record: &Record) -> Vec<ChartContainer> {
     let template_paths = template_paths(&record.manifest);
     let history = history_of(record);
@@ -86,24 +90,46 @@ pub fn containers(record: &Record) -> Vec<ChartContainer> {
             continue;
         };
 
-        // In `shop/charts/api/templates/web.yaml`, the part before `/templates/` names the main
-        // chart `shop`, and then each subchart after a `/charts/`.
         let path = template_paths.get(&object_key(stored.object())).copied().unwrap_or_default();
-        let (charts, template) = path.split_at(path.find("/templates/").unwrap_or(0));
-        let label = &stored.object()["metadata"]["labels"]["app.kubernetes.io/version"];
-
-        containers.extend(workload.containers.into_iter().map(|container| ChartContainer {
-            kind: workload.kind.clone(),
-            namespace: workload.namespace.clone(),
-            workload: workload.name.clone(),
-            name: container.name,
-            rendered: container.image.parse().ok(),
-            subchart: Key::from_names(charts.split("/charts/").skip(1)),
-            template: template.trim_start_matches('/').to_owned(),
-            version_label: label.as_str().map(str::to_owned),
-        }));
+        containers.extend(containers_of(workload, stored.object(), path));
     }
     containers
+}
+
+/// The containers of a revision's hooks. Helm 4 stores hooks as the post-renderer has left them, so
+/// an image may be one that a workload ran, and not the chart's.
+pub(super) fn hook_containers(chart: &Chart, namespace: &str) -> Vec<ChartContainer> {
+    let mut containers = Vec::new();
+    for hook in &chart.hooks {
+        for object in readable_objects(&hook.manifest) {
+            if let Some(workload) =
+                ChartWorkload::from_object(&object, namespace, &AnnotationPrefix::default())
+            {
+                containers.extend(containers_of(workload, &object, &hook.path));
+            }
+        }
+    }
+    containers
+}
+
+fn containers_of(workload: ChartWorkload, object: &Value, path: &str) -> Vec<ChartContainer> {
+    // In `shop/charts/api/templates/web.yaml`, the part before `/templates/` names the main chart
+    // `shop`, and then each subchart after a `/charts/`.
+    let (charts, template) = path.split_at(path.find("/templates/").unwrap_or(0));
+    let label = &object["metadata"]["labels"]["app.kubernetes.io/version"];
+
+    let containers = workload.containers.into_iter().map(|container| ChartContainer {
+        kind: workload.kind.clone(),
+        namespace: workload.namespace.clone(),
+        workload: workload.name.clone(),
+        name: container.name,
+        rendered: container.image.parse().ok(),
+        subchart: Key::from_names(charts.split("/charts/").skip(1)),
+        template: template.trim_start_matches('/').to_owned(),
+        version_label: label.as_str().map(str::to_owned),
+        is_job: jobs::takes_image_from_workload(object),
+    });
+    containers.collect()
 }
 
 /// The keys of the subcharts that have containers.
@@ -135,6 +161,14 @@ struct StoredRelease {
     chart: StoredChart,
     #[serde(default)]
     config: Value,
+    hooks: Option<Vec<StoredHook>>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct StoredHook {
+    path: String,
+    manifest: String,
 }
 
 #[derive(Deserialize)]
@@ -170,6 +204,7 @@ impl From<StoredRelease> for Chart {
             values,
             app_version: app_version.to_owned(),
             templates: Templates::new(files.collect()),
+            hooks: release.hooks.unwrap_or_default(),
         }
     }
 }

@@ -10,6 +10,7 @@ use belay_engine::{
 };
 
 use super::{
+    blocked,
     chart::{Chart, ChartContainer},
     healthy::{self, HealthyVersion, Unhealthy},
 };
@@ -29,7 +30,10 @@ pub struct Installation {
     pub(super) name: String,
     pub(super) chart: Chart,
     pub(super) images: Vec<ContainerImage>,
+    /// What is wrong or unusual about its targets.
     pub(super) notes: Vec<String>,
+    /// One sentence for each target that gets no version, although nothing is wrong with it.
+    pub(super) left_out: Vec<String>,
     pub(super) cluster_flags: ClusterFlags,
 }
 
@@ -42,17 +46,34 @@ pub(super) struct ContainerImage {
 }
 
 /// What Belay knows about an image that it updates.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct FollowedImage {
     pub(super) target: String,
-    /// The repository of the live image.
-    pub(super) repository: Option<Repository>,
+    pub(super) role: Role,
+    pub(super) live: Option<ImageRef>,
     pub(super) version: Result<HealthyVersion, Unhealthy>,
 }
 
+/// Where the version of an image comes from. If images share a key, the first role decides.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    /// The target's own pods show whether a version is healthy.
+    WithPods,
+    /// The target is a CronJob, or is scaled to zero.
+    WithoutPods,
+    /// The image is that of a hook, Job or CronJob, to which each upgrade copies the target's.
+    Copy,
+}
+
 impl ContainerImage {
+    /// The target whose container this is.
     pub(super) fn target(&self) -> Option<&str> {
-        Some(&self.followed.as_ref()?.target)
+        let followed = self.followed.as_ref()?;
+        if followed.role == Role::Copy { None } else { Some(&followed.target) }
+    }
+
+    pub(super) fn role(&self) -> Option<Role> {
+        Some(self.followed.as_ref()?.role)
     }
 
     pub(super) fn version(&self) -> Option<&HealthyVersion> {
@@ -63,7 +84,7 @@ impl ContainerImage {
     pub(super) fn repository(&self) -> Option<&Repository> {
         match &self.container.rendered {
             Some(rendered) => Some(rendered.repository()),
-            None => self.followed.as_ref()?.repository.as_ref(),
+            None => Some(self.followed.as_ref()?.live.as_ref()?.repository()),
         }
     }
 }
@@ -72,7 +93,7 @@ impl Installation {
     /// Joins a release with its targets. `containers` are those of `record`. Each snapshot needs
     /// its workload and its Releases.
     pub fn new(
-        record: Record,
+        record: &Record,
         chart: Chart,
         containers: Vec<ChartContainer>,
         targets: &[Snapshot],
@@ -88,10 +109,11 @@ impl Installation {
             chart,
             images: images.collect(),
             notes: Vec::new(),
+            left_out: Vec::new(),
             cluster_flags: flags.clone(),
         };
 
-        let helm_release = HelmRelease::Release(Box::new(record));
+        let helm_release = HelmRelease::Release(Box::new(record.clone()));
         for snapshot in targets {
             installation.add_target(snapshot, &helm_release, &snapshot.prefix(prefix))?;
         }
@@ -99,9 +121,12 @@ impl Installation {
             let name = &installation.name;
             let mut error =
                 Error::other(format!("Belay updates no workload of the Helm release {name}"));
-            error.causes = installation.notes;
+            error.causes = installation.left_out;
             return Err(error.with_hint(format!("to see what a workload lacks: {doctor}")));
         }
+
+        installation.add_hooks(record);
+        installation.share_versions();
         Ok(installation)
     }
 
@@ -125,7 +150,7 @@ impl Installation {
         };
 
         if TargetSummary::from_status(Some(status)).is_in_observe_mode() {
-            self.notes.push(format!("{target} is left out, because Belay only observes it"));
+            self.left_out.push(format!("{target} is left out, because Belay only observes it"));
             return Ok(());
         }
         if let Some(outage) = snapshot.outage() {
@@ -134,6 +159,12 @@ impl Installation {
 
         let live = LiveWorkload::from_object(workload, prefix);
         let release = healthy::choose_release(status, snapshot.releases.values());
+        let has_pods = live.has_replicas() && live.replicas.wanted > 0;
+        if let Ok(release) = &release {
+            let advice = blocked::advise_range(&live, prefix, status, history::tag(release));
+            self.notes.extend(advice.map(|advice| format!("{target}: {advice}")));
+        }
+
         for running in live.followed(&status.containers, prefix) {
             let in_chart = self.images.iter_mut().find(|ContainerImage { container, .. }| {
                 container.namespace == snapshot.namespace
@@ -145,17 +176,18 @@ impl Installation {
             let Some(image) = in_chart else { continue };
 
             let declared = DeclaredImage::find(helm_release, &live, running, prefix);
-            let live_image = running.image.parse::<ImageRef>().ok();
             image.container.rendered = declared.and_then(|chart| chart.image.ok()?.parse().ok());
             image.followed = Some(FollowedImage {
                 target: target.clone(),
-                repository: live_image.map(|image| image.repository().clone()),
+                role: if has_pods { Role::WithPods } else { Role::WithoutPods },
+                live: running.image.parse().ok(),
                 version: release
                     .clone()
                     .and_then(|release| healthy::container_version(release, &running.name)),
             });
 
             if let Ok(release) = &release
+                && has_pods
                 && !healthy::has_image(release, &running.image)
             {
                 self.notes.push(format!(

@@ -4,9 +4,11 @@
 //! edit is worse than none: it is merged unread, and takes effect only when the cluster is lost.
 //! Therefore any doubt about a key is an error, and then no file changes.
 //!
-//! `healthy` chooses each target's version, `search` and `choice` find its keys, `slot` spells the
-//! values, `wanted` collects them, and `edit` puts them into the files.
+//! `healthy` chooses each target's version, and `sharing` passes it on to hooks and CronJobs.
+//! `search` and `choice` find the keys, `slot` spells the values, `wanted` collects them, and
+//! `edit` puts them into the files.
 
+mod blocked;
 pub mod chart;
 mod choice;
 mod edit;
@@ -15,12 +17,14 @@ mod healthy;
 mod installation;
 mod key;
 mod search;
+mod sharing;
 mod slot;
 mod templates;
 mod wanted;
 
 pub use self::{choice::NamedKey, file::ValuesFile, installation::Installation};
 use self::{
+    key::Key,
     slot::{Setting, WantedValue},
     wanted::WantedValues,
 };
@@ -46,7 +50,7 @@ impl Installation {
         files: &[ValuesFile],
         named_keys: &[NamedKey],
     ) -> Result<ValuesPlan, Error> {
-        let WantedValues { values: all_wanted, notes, is_complete } =
+        let WantedValues { values: all_wanted, notes, side_effects, is_complete } =
             WantedValues::collect(self, named_keys, &edit::merged_values(files))?;
         let mut plan =
             ValuesPlan { files: files.to_vec(), changes: Vec::new(), notes, is_complete };
@@ -63,17 +67,54 @@ impl Installation {
                 continue;
             }
 
-            let is_in_a_file = files.iter().any(|file| file.sets(key));
-            if !is_in_a_file && key.value_in(&self.chart.supplied).is_some() {
-                plan.notes.push(format!(
-                    "warning: Helm last got {key} from --set or from another file; remove it \
-                     there, or it may override this value"
-                ));
-            }
+            plan.notes.extend(self.describe_override(key, &text, files));
+            plan.notes.extend(self.describe_filled_tag(key, &text));
             edit::apply(&self.chart, &mut plan.files, wanted, &all_wanted)?;
             plan.changes.push(format!("{} needs {key}: \"{value}\"", wanted.target));
         }
+
+        if !plan.changes.is_empty() {
+            plan.notes.extend(side_effects);
+        }
+        for (before, after) in files.iter().zip(&plan.files) {
+            if before.text != after.text {
+                plan.notes.push(format!(
+                    "note: if other environments share {}, they get these versions too",
+                    after.name
+                ));
+            }
+        }
         Ok(plan)
+    }
+
+    /// Warns if the release has its value for a key from somewhere else than the files, which give
+    /// the key this `text`.
+    fn describe_override(&self, key: &Key, text: &str, files: &[ValuesFile]) -> Option<String> {
+        key.value_in(&self.chart.supplied)?;
+        if !files.iter().any(|file| file.sets(key)) {
+            return Some(format!(
+                "warning: Helm last got {key} from --set or from another file; remove it there, or \
+                 it may override this value"
+            ));
+        }
+        if key.text_in(&self.chart.supplied) == text {
+            return None;
+        }
+        Some(format!(
+            "note: Helm last got another value for {key}. If that came from --set, remove it there, \
+             because --set overrides the file"
+        ))
+    }
+
+    /// Says what it means to fill a tag that has had this `text`.
+    fn describe_filled_tag(&self, key: &Key, text: &str) -> Option<String> {
+        if !text.is_empty() || search::is_digest(key) || !self.chart.has_key(key) {
+            return None;
+        }
+        Some(format!(
+            "note: {key} was empty. Once it is set, a new version of the chart no longer changes \
+             the image through its appVersion"
+        ))
     }
 
     /// Makes a file that has nothing but the versions.
@@ -86,8 +127,9 @@ impl Installation {
             .map_err(|why| Error::other(why.to_string()))?;
         let files = vec![file];
 
-        let WantedValues { values: all_wanted, notes, is_complete } =
+        let WantedValues { values: all_wanted, mut notes, side_effects, is_complete } =
             WantedValues::collect(self, named_keys, &edit::merged_values(&files))?;
+        notes.extend(side_effects);
         let mut plan = ValuesPlan { files, changes: Vec::new(), notes, is_complete };
 
         for wanted in &all_wanted {
@@ -100,6 +142,7 @@ impl Installation {
             // An empty value, such as a digest that the image lacks, is needed only to override one
             // that the release has.
             if !value.is_empty() || !key.text_in(&self.chart.values).is_empty() {
+                plan.notes.extend(self.describe_filled_tag(key, &key.text_in(&self.chart.values)));
                 edit::apply(&self.chart, &mut plan.files, wanted, &all_wanted)?;
             }
         }

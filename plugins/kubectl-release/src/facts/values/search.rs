@@ -410,7 +410,7 @@ fn stem(key: &Key) -> String {
     endings.find_map(|ending| name.strip_suffix(ending)).unwrap_or(&name).to_owned()
 }
 
-fn is_digest(key: &Key) -> bool {
+pub(super) fn is_digest(key: &Key) -> bool {
     let name = normalize(key.name());
     DIGEST_NAMES.iter().any(|ending| name.ends_with(ending))
 }

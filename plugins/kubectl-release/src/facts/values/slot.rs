@@ -3,10 +3,10 @@
 //! For `acme/web:v1.2.0-alpine`, one chart takes the whole reference, another the tag, and a third
 //! only `1.2.0`, because its template adds the rest.
 
-use belay_engine::image::{ImageRef, Repository};
+use belay_engine::image::Repository;
 use serde_json::Value;
 
-use super::{healthy::HealthyVersion, key::Key};
+use super::{healthy::HealthyVersion, installation::Role, key::Key};
 
 /// A key that takes an image's version.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +63,7 @@ pub struct Setting {
 pub(super) struct WantedValue {
     pub setting: Setting,
     pub target: String,
+    pub role: Role,
     /// Whether the chart already renders the version from the value that the release has.
     pub is_rendered: bool,
 }
@@ -112,31 +113,32 @@ impl Slot {
         recorded: &Value,
     ) -> Result<Vec<Setting>, SlotError> {
         let image = &version.image;
+        let digest = image.digest().filter(|_| self.takes_digest(version, in_files, recorded));
         let repository = self.repository_in(image.repository(), in_files, recorded)?;
 
         match &self.form {
             ValueForm::Reference => {
                 let tag = image.tag().map(|tag| format!(":{tag}")).unwrap_or_default();
-                Ok(vec![self.setting(format!("{repository}{tag}{}", digest_suffix(image)))])
+                Ok(vec![self.setting(format!("{repository}{tag}{}", digest_suffix(digest)))])
             }
-            ValueForm::Digest(digest) if image.digest().is_some() => {
-                Ok(vec![digest.setting(image)])
-            }
+            ValueForm::Digest(key) if digest.is_some() => Ok(vec![key.setting(digest)]),
             ValueForm::Digest(_) => Err(SlotError::NoDigest(self.key.clone())),
-            ValueForm::Tag { affixes, digest } => self.tag_settings(version, affixes, digest),
+            ValueForm::Tag { affixes, digest: location } => {
+                self.tag_settings(image.tag(), digest, affixes, location)
+            }
         }
     }
 
     fn tag_settings(
         &self,
-        version: &HealthyVersion,
+        tag: Option<&str>,
+        digest: Option<&str>,
         affixes: &Affixes,
-        digest: &DigestLocation,
+        location: &DigestLocation,
     ) -> Result<Vec<Setting>, SlotError> {
-        let image = &version.image;
-        let Some(tag) = image.tag() else {
-            return match digest {
-                DigestLocation::Key(digest) => Ok(vec![digest.setting(image)]),
+        let Some(tag) = tag else {
+            return match location {
+                DigestLocation::Key(key) => Ok(vec![key.setting(digest)]),
                 _ => Err(SlotError::NoTag(self.key.clone())),
             };
         };
@@ -144,14 +146,11 @@ impl Slot {
             return Err(SlotError::Affixes { key: self.key.clone(), affixes: affixes.clone() });
         };
 
-        Ok(match digest {
-            // Without a digest in the image this empties the key, because an old digest would win
-            // over the new tag.
-            DigestLocation::Key(digest) => {
-                vec![self.setting(value.to_owned()), digest.setting(image)]
-            }
-            _ if self.drops_digest(version) => vec![self.setting(value.to_owned())],
-            _ => vec![self.setting(format!("{value}{}", digest_suffix(image)))],
+        Ok(match location {
+            // Without a digest this empties the key, because an old digest would win over the new
+            // tag.
+            DigestLocation::Key(key) => vec![self.setting(value.to_owned()), key.setting(digest)],
+            _ => vec![self.setting(format!("{value}{}", digest_suffix(digest)))],
         })
     }
 
@@ -159,16 +158,30 @@ impl Slot {
         Setting { key: self.key.clone(), value }
     }
 
-    /// Whether the image has a digest that is not written. A fixed tag such as `main` says nothing
-    /// without its digest, so it gets one unless the template appends a suffix to the value.
-    pub(super) fn drops_digest(&self, version: &HealthyVersion) -> bool {
-        let ValueForm::Tag { affixes, digest } = &self.form else { return false };
-        let has_no_place = match digest {
-            DigestLocation::Key(_) => false,
-            DigestLocation::AfterTag => !affixes.suffix.is_empty(),
-            DigestLocation::Nowhere => !affixes.suffix.is_empty() || !version.is_fixed_tag,
+    /// Whether the image's digest is written. A version gets one only if the values have one, since
+    /// a digest would win over the next tag that a person sets. A fixed tag such as `main` says
+    /// nothing without its digest, so it gets one wherever the chart has a safe place for it.
+    pub(super) fn takes_digest(
+        &self,
+        version: &HealthyVersion,
+        in_files: &Value,
+        recorded: &Value,
+    ) -> bool {
+        let text = |key: &Key| {
+            key.text_in(if key.value_in(in_files).is_some() { in_files } else { recorded })
         };
-        has_no_place && version.image.digest().is_some()
+        let is_needed = version.is_fixed_tag || version.image.tag().is_none();
+        let has_one = text(&self.key).contains('@');
+
+        match &self.form {
+            ValueForm::Digest(_) => true,
+            ValueForm::Tag { digest: DigestLocation::Key(digest), .. } => {
+                is_needed || !text(&digest.key).is_empty()
+            }
+            ValueForm::Tag { affixes, .. } if !affixes.suffix.is_empty() => false,
+            ValueForm::Tag { digest: DigestLocation::Nowhere, .. } => has_one,
+            ValueForm::Tag { .. } | ValueForm::Reference => is_needed || has_one,
+        }
     }
 
     /// The repository as the values spell it. A file that has moved on to another repository must
@@ -193,16 +206,16 @@ impl Slot {
 }
 
 impl DigestKey {
-    fn setting(&self, image: &ImageRef) -> Setting {
-        let digest = image.digest().unwrap_or_default();
+    fn setting(&self, digest: Option<&str>) -> Setting {
+        let digest = digest.unwrap_or_default();
         let value = if self.is_bare { digest.trim_start_matches("sha256:") } else { digest };
         Setting { key: self.key.clone(), value: value.to_owned() }
     }
 }
 
-/// Returns `@sha256:…`, or nothing if the image has no digest.
-fn digest_suffix(image: &ImageRef) -> String {
-    image.digest().map(|digest| format!("@{digest}")).unwrap_or_default()
+/// Returns `@sha256:…`, or nothing if there is no digest.
+fn digest_suffix(digest: Option<&str>) -> String {
+    digest.map(|digest| format!("@{digest}")).unwrap_or_default()
 }
 
 /// Whether a value names the repository or its end. The registry often has a key of its own.

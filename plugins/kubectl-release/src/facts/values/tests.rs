@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{
     chart::ChartContainer,
     healthy::{HealthyVersion, Unhealthy},
-    installation::{ContainerImage, FollowedImage},
+    installation::{ContainerImage, FollowedImage, Role},
     key::Key,
     *,
 };
@@ -29,6 +29,7 @@ fn digits(text: &str) -> String {
 ///
 /// Each workload is `NAME RENDERED RUNNING TEMPLATE`. `RUNNING` is `-` if Belay does not follow it,
 /// and `!` if it has no healthy version. A name such as `api/web` lies in the subchart `api`.
+/// The workload `idle` has no pods, and `job` is a Job.
 fn installation(values: &str, workloads: &[&str]) -> Installation {
     let mut templates = Vec::new();
     let mut images = Vec::new();
@@ -42,7 +43,8 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
         let running = words[2].parse::<ImageRef>().ok();
         let followed = FollowedImage {
             target: name.to_owned(),
-            repository: running.as_ref().map(|image| image.repository().clone()),
+            role: if name == "idle" { Role::WithoutPods } else { Role::WithPods },
+            live: running.clone(),
             version: running
                 .map(|image| HealthyVersion { is_fixed_tag: image.tag() == Some("main"), image })
                 .ok_or(Unhealthy::Unproven),
@@ -56,6 +58,7 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
             subchart: Key::from_names(subchart.split_terminator('.')),
             template,
             version_label: None,
+            is_job: name == "job",
         };
         images.push(ContainerImage { container, followed: (words[2] != "-").then_some(followed) });
     }
@@ -65,13 +68,16 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
     let chart =
         json!({ "chart": { "metadata": metadata, "values": values, "templates": templates } });
     let chart = serde_json::from_value(chart).unwrap();
-    Installation {
+    let mut installation = Installation {
         name: "shop".to_owned(),
         chart,
         images,
         notes: Vec::new(),
+        left_out: Vec::new(),
         cluster_flags: ClusterFlags::default(),
-    }
+    };
+    installation.share_versions();
+    installation
 }
 
 fn update(installation: &Installation, files: &[&str], keys: &str) -> Result<ValuesPlan, Error> {
@@ -110,7 +116,7 @@ fn written(installation: &Installation, keys: &str) -> Result<String, Error> {
     "images: {web: 'acme/web:1.0.0'}",
     "acme/web:1.0.0 mirror.io/acme/web:2.0.0@sha256:NEW",
     OPAQUE,
-    "images.web=acme/web:2.0.0@sha256:NEW"
+    "images.web=acme/web:2.0.0"
 )]
 #[case::same_tag_elsewhere(
     "{image: {repository: acme/web, tag: ''}, proxy: {repository: acme/proxy, tag: 1.0.0}, app: {name: web, version: 1.0.0}}",
@@ -159,13 +165,19 @@ fn written(installation: &Installation, keys: &str) -> Result<String, Error> {
     "image: {repository: acme/web, tag: 1.0.0, digest: ''}",
     "acme/web:1.0.0 acme/web:2.0.0@sha256:NEW",
     OPAQUE,
+    "image.tag=2.0.0"
+)]
+#[case::digest_key_in_use(
+    "image: {repository: acme/web, tag: 1.0.0, digest: 'sha256:OLD'}",
+    "acme/web@sha256:OLD acme/web:2.0.0@sha256:NEW",
+    OPAQUE,
     "image.tag=2.0.0 image.digest=sha256:NEW"
 )]
 #[case::bare_digest(
-    "image: {repository: acme/web, tag: 1.0.0, sha: ''}",
-    "acme/web:1.0.0 acme/web:2.0.0@sha256:NEW",
+    "image: {repository: acme/web, tag: main, sha: ''}",
+    "acme/web:main acme/web:main@sha256:NEW",
     OPAQUE,
-    "image.tag=2.0.0 image.sha=NEW"
+    "image.sha=NEW"
 )]
 #[case::old_digest(
     "image: {repository: acme/web, tag: 1.0.0, digest: 'sha256:OLD'}",
@@ -179,9 +191,10 @@ fn written(installation: &Installation, keys: &str) -> Result<String, Error> {
     OPAQUE,
     "image.digest=sha256:NEW"
 )]
+#[case::no_new_digest(WEB, "acme/web:1.0.0 acme/web:2.0.0@sha256:NEW", PLAIN, "image.tag=2.0.0")]
 #[case::digest_after_the_tag(
-    WEB,
-    "acme/web:1.0.0 acme/web:2.0.0@sha256:NEW",
+    "image: {repository: acme/web, tag: '1.0.0@sha256:OLD'}",
+    "acme/web:1.0.0@sha256:OLD acme/web:2.0.0@sha256:NEW",
     PLAIN,
     "image.tag=2.0.0@sha256:NEW"
 )]
@@ -189,8 +202,14 @@ fn written(installation: &Installation, keys: &str) -> Result<String, Error> {
 #[case::fixed_tag(
     "image: {repository: acme/web, tag: main}",
     "acme/web:main acme/web:main@sha256:NEW",
-    OPAQUE,
+    PLAIN,
     "image.tag=main@sha256:NEW"
+)]
+#[case::fixed_tag_that_may_be_in_a_label(
+    "image: {repository: acme/web, tag: main}",
+    "acme/web:main acme/web:main@sha256:NEW",
+    OPAQUE,
+    ""
 )]
 fn the_version_is_written_as_the_chart_takes_it(
     #[case] values: &str,
@@ -212,6 +231,10 @@ fn the_version_is_written_as_the_chart_takes_it(
 #[case::copy_of_global("{global: {tag: 1.0.0}, a: {global: {tag: 1.0.0}}, library: {global: {tag: 1.0.0}}}", ["a/x acme/web:1.0.0 acme/web:2.0.0 ", "y acme/web:1.0.0 acme/web:2.0.0 "], "", "global.tag=2.0.0")]
 #[case::one_is_unhealthy(TWINS, ["a/x acme/web:1.0.0 ! ", "b/y acme/web:1.0.0 acme/web:3.0.0 "], "", "b.image.tag=3.0.0")]
 #[case::shared_with_an_unhealthy(WEB, ["a acme/web:1.0.0 ! ", "b acme/web:1.0.0 acme/web:3.0.0 "], "", "")]
+#[case::a_job(TWINS, ["a acme/web:1.0.0 acme/web:2.0.0 ", "job acme/web:1.0.0 - "], "", "a.image.tag=2.0.0 b.image.tag=2.0.0")]
+#[case::a_job_of_another_tag(&TWINS.replacen("1.0.0", "1.5.0", 1), ["a acme/web:1.5.0 acme/web:2.0.0 ", "job acme/web:1.0.0 - "], "", "a.image.tag=2.0.0")]
+#[case::never_had_pods(WEB, ["idle acme/web:1.0.0 ! ", "b acme/web:1.0.0 acme/web:3.0.0 "], "", "image.tag=3.0.0")]
+#[case::had_pods_earlier(WEB, ["idle acme/web:1.0.0 acme/web:2.0.0 ", "b acme/web:1.0.0 acme/web:3.0.0 "], "", "image.tag=3.0.0")]
 fn each_workload_gets_its_own_key(
     #[case] values: &str,
     #[case] workloads: [&str; 2],
@@ -221,7 +244,8 @@ fn each_workload_gets_its_own_key(
     let installation = installation(values, &workloads);
     assert_eq!(written(&installation, keys).as_deref(), Ok(expected));
 
-    let has_unhealthy = workloads.iter().any(|workload| workload.contains(" ! "));
+    let has_unhealthy =
+        workloads.iter().any(|workload| workload.contains(" ! ") && !workload.starts_with("idle"));
     assert_eq!(update(&installation, &[""], keys).unwrap().is_complete, !has_unhealthy);
 }
 
@@ -297,6 +321,24 @@ fn an_edit_that_would_do_more_or_less_is_refused(#[case] files: &[&str], #[case]
 fn a_named_key_that_the_chart_lacks_gets_a_warning(#[case] key: &str, #[case] is_unknown: bool) {
     let notes = update(&web(), &[""], key).unwrap().notes;
     assert_eq!(notes.iter().any(|note| note.contains("check its spelling")), is_unknown);
+}
+
+#[rstest]
+#[case::filled("''", json!({}), &["appVersion", "other environments"])]
+#[case::overridden("0.9.0", json!({ "image": { "tag": "1.0.0" } }), &["--set overrides", "other environments"])]
+#[case::up_to_date("'1.10'", json!({ "image": { "tag": "1.0.0" } }), &[])]
+fn notes_say_what_the_diff_does_not_show(
+    #[case] tag: &str,
+    #[case] supplied: Value,
+    #[case] expected: &[&str],
+) {
+    let mut installation = web();
+    installation.chart.supplied = supplied;
+
+    let notes = update(&installation, &[&format!("image: {{tag: {tag}}}")], "").unwrap().notes;
+
+    assert_eq!(notes.len(), expected.len(), "{notes:?}");
+    assert!(notes.iter().zip(expected).all(|(note, words)| note.contains(words)), "{notes:?}");
 }
 
 #[test]

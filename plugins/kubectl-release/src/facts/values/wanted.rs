@@ -11,7 +11,8 @@ use serde_json::Value;
 use super::{
     chart::{Chart, ChartContainer},
     choice::{self, ChosenKeys, NamedKey, key_option},
-    installation::{FollowedImage, Installation},
+    healthy::Unhealthy,
+    installation::{FollowedImage, Installation, Role},
     key::Key,
     slot::WantedValue,
 };
@@ -23,6 +24,8 @@ pub(super) struct WantedValues {
     pub values: Vec<WantedValue>,
     /// Lines for standard error.
     pub notes: Vec<String>,
+    /// More lines, which matter only if a value changes.
+    pub side_effects: Vec<String>,
     /// Whether every target has a healthy version.
     pub is_complete: bool,
 }
@@ -34,19 +37,23 @@ impl WantedValues {
         named_keys: &[NamedKey],
         in_files: &Value,
     ) -> Result<Self, Error> {
-        let choices = choice::choose(installation, named_keys)?;
+        let mut choices = choice::choose(installation, named_keys)?;
+        choices.sort_by_key(|choice| choice.image.role());
         require_sure_keys(&installation.name, &choices)?;
 
         let notes = installation.notes.iter().map(|note| format!("note: {note}")).collect();
-        let mut wanted = Self { values: Vec::new(), notes, is_complete: true };
+        let side_effects =
+            installation.left_out.iter().map(|note| format!("note: {note}")).collect();
+        let mut wanted = Self { values: Vec::new(), notes, side_effects, is_complete: true };
         let untouched = wanted.skip_unhealthy(&choices, &installation.cluster_flags);
         for choice in &choices {
             wanted.add_container(choice, &installation.chart, in_files, &untouched)?;
         }
-        wanted.note_side_effects(&choices);
+        wanted.note_side_effects(installation, &choices);
 
         let mut seen = BTreeSet::new();
         wanted.notes.retain(|note| seen.insert(note.clone()));
+        wanted.side_effects.retain(|note| seen.insert(note.clone()));
         Ok(wanted)
     }
 
@@ -59,10 +66,14 @@ impl WantedValues {
     ) -> BTreeSet<Key> {
         let mut keys = BTreeSet::new();
         for choice in choices {
-            let Some(FollowedImage { target, version: Err(why), .. }) = &choice.image.followed
+            let Some(FollowedImage { target, role, version: Err(why), .. }) =
+                &choice.image.followed
             else {
                 continue;
             };
+            if *role != Role::WithPods && *why == Unhealthy::Unproven {
+                continue;
+            }
             keys.extend(choice.slots.iter().map(|slot| slot.key.clone()));
 
             let namespace = quote(&choice.image.container.namespace);
@@ -82,10 +93,13 @@ impl WantedValues {
         in_files: &Value,
         untouched: &BTreeSet<Key>,
     ) -> Result<(), Error> {
-        let Some(FollowedImage { target, version: Ok(version), .. }) = &choice.image.followed
+        let Some(FollowedImage { target, role, version: Ok(version), .. }) = &choice.image.followed
         else {
             return Ok(());
         };
+        if *role == Role::Copy && (!choice.is_sure || self.covers_copy(choice, chart)) {
+            return Ok(());
+        }
         let attempt = format!("write {} for {target}", version.image);
 
         let rendered = choice.image.container.rendered.as_ref();
@@ -97,7 +111,9 @@ impl WantedValues {
                 .with_hint("change the repository in the values, and run helm upgrade first"));
         }
         let is_rendered = rendered.is_some_and(|rendered| {
-            rendered.tag() == version.image.tag() && rendered.digest() == version.image.digest()
+            let needs_no_digest = rendered.digest().is_none() && !version.is_fixed_tag;
+            rendered.tag() == version.image.tag()
+                && (needs_no_digest || rendered.digest() == version.image.digest())
         });
 
         for slot in &choice.slots {
@@ -113,20 +129,41 @@ impl WantedValues {
                     .with_hint("check that these are the release's values, or change them by hand")
             })?;
             for setting in settings {
-                self.add(WantedValue { setting, target: target.clone(), is_rendered })?;
+                self.add(WantedValue {
+                    setting,
+                    target: target.clone(),
+                    role: *role,
+                    is_rendered,
+                })?;
             }
 
             if !chart.has_key(key) && key.value_in(in_files).is_none() {
                 self.notes
                     .push(format!("warning: the chart may not read {key}; check its spelling"));
             }
-            if slot.drops_digest(version) {
+            if version.is_fixed_tag
+                && let Some(digest) = version.image.digest()
+                && !slot.takes_digest(version, in_files, &chart.values)
+            {
                 self.notes.push(format!(
-                    "warning: {key} gets the tag without its digest, for which the chart has no key"
+                    "warning: {key} gets no digest, because the chart may use it in a label or add \
+                     a suffix. If it does neither, append @{digest} to the tag once, and this \
+                     command keeps it current. Otherwise, give the chart a key for the digest"
                 ));
             }
         }
         Ok(())
+    }
+
+    fn find(&self, key: &Key) -> Option<&WantedValue> {
+        self.values.iter().find(|wanted| wanted.setting.key == *key)
+    }
+
+    /// Whether a key that is already written sets this image, because its own keys are empty.
+    fn covers_copy(&self, choice: &ChosenKeys<'_>, chart: &Chart) -> bool {
+        let (written, own): (Vec<_>, Vec<_>) =
+            choice.slots.iter().partition(|slot| self.find(&slot.key).is_some());
+        own.iter().all(|slot| written.iter().any(|other| chart.falls_back(&slot.key, &other.key)))
     }
 
     /// Adds a value. It fails if another target needs a different one for the same key.
@@ -140,6 +177,9 @@ impl WantedValues {
             first.is_rendered &= wanted.is_rendered;
             return Ok(());
         }
+        if wanted.role == Role::Copy || first.role < wanted.role {
+            return Ok(());
+        }
 
         let message = format!(
             "set {key}: {} needs \"{}\", but {} needs \"{}\"",
@@ -150,27 +190,39 @@ impl WantedValues {
         ))
     }
 
-    /// Names the workloads that Belay does not update, but that Helm will move along with a key.
-    fn note_side_effects(&mut self, choices: &[ChosenKeys<'_>]) {
-        for choice in choices {
-            if !choice.is_sure || choice.image.followed.is_some() {
+    /// Names the containers that Belay does not update, if they move along with a key, or if they
+    /// have had a followed image and now stay behind.
+    fn note_side_effects(&mut self, installation: &Installation, choices: &[ChosenKeys<'_>]) {
+        for ChosenKeys { image, slots, is_sure } in choices {
+            if image.target().is_some() {
                 continue;
             }
 
-            let ChartContainer { kind, workload, name, .. } = &choice.image.container;
-            for key in choice.slots.iter().map(|slot| &slot.key) {
+            let ChartContainer { kind, workload, name, .. } = &image.container;
+            let container = format!("the container {name} of {kind} {workload}");
+            let written = slots.iter().find_map(|slot| self.find(&slot.key));
+            let original = installation.original_of(&image.container).filter(|original| {
+                let mut changing = self.values.iter().filter(|wanted| !wanted.is_rendered);
+                changing.any(|wanted| wanted.target == original.target)
+            });
+
+            let note = match (written, original) {
                 // If the chart already renders the wanted version, the key moves no workload.
-                if self
-                    .values
-                    .iter()
-                    .any(|wanted| wanted.setting.key == *key && !wanted.is_rendered)
-                {
-                    self.notes.push(format!(
-                        "note: {key} also sets the container {name} of {kind} {workload}, which \
-                         Belay does not update"
-                    ));
+                (Some(wanted), _) if *is_sure && !wanted.is_rendered && image.role().is_none() => {
+                    let key = &wanted.setting.key;
+                    format!("note: {key} also sets {container}, which Belay does not update")
                 }
-            }
+                (None, Some(FollowedImage { target, .. })) if image.container.is_job => format!(
+                    "warning: {container} will no longer get the image of {target}, because its \
+                     key was not found. Name the keys of both with --key"
+                ),
+                (None, Some(FollowedImage { target, .. })) => format!(
+                    "note: {container} keeps the tag that {target} had, because Belay does not \
+                     update it. To change both, name their keys with --key"
+                ),
+                _ => continue,
+            };
+            self.side_effects.push(note);
         }
     }
 }

@@ -1,0 +1,89 @@
+//! Words the command that undoes an upgrade where a plain `helm rollback` would fail.
+
+use std::collections::BTreeSet;
+
+use belay_api::shell::quote;
+
+use crate::{ImageQuestion, Settings, kept::is_higher, record::Record, tag_of};
+
+/// A running image that an accepted one replaces.
+#[derive(Debug)]
+pub struct ReplacedImage<'a> {
+    pub question: ImageQuestion<'a>,
+    pub live: &'a str,
+    pub target: Option<String>,
+    pub group: Option<&'a str>,
+}
+
+impl ReplacedImage<'_> {
+    /// The arguments of kubectl with which the operator brings the running version back. It does
+    /// that only for a lower version.
+    fn rollback(&self) -> Option<String> {
+        if !is_higher(self.question.chart_image?, self.live) {
+            return None;
+        }
+        let target = quote(self.target.as_ref()?);
+        Some(format!("release rollback {target} --to {} --wait", quote(&tag_of(self.live)?)))
+    }
+
+    fn set_image(&self) -> String {
+        let ImageQuestion { kind, name, container, .. } = self.question;
+        let workload = format!("{}/{name}", kind.to_lowercase());
+        format!("set image {} {}", quote(&workload), quote(&format!("{container}={}", self.live)))
+    }
+}
+
+/// Says how to return to a revision from which fields were stripped.
+///
+/// An upgrade to its values would keep an accepted image, and `helm rollback` would remove that
+/// image while Helm owns it. So somebody else writes the earlier image first.
+pub fn how_to_go_back(
+    record: &Record,
+    replaced: &[ReplacedImage<'_>],
+    settings: &Settings,
+) -> String {
+    if replaced.is_empty() {
+        return format!(
+            "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the \
+             values from `helm get values {} -n {} --revision {} -o yaml{}`",
+            record.chart_and_version(),
+            quote(&record.name),
+            quote(&record.namespace),
+            record.revision,
+            settings.cluster_flags.for_helm(),
+        );
+    }
+
+    let mut commands = Vec::new();
+    let mut rolled_back = BTreeSet::new();
+    for image in replaced {
+        let namespace = image.question.namespace;
+        let rollback = image.rollback();
+        // One rollback covers all containers of a target, and all members of a group.
+        let covered = (namespace, image.group.ok_or(&image.target));
+        if rollback.is_some() && !rolled_back.insert(covered) {
+            continue;
+        }
+        let arguments = rollback.unwrap_or_else(|| image.set_image());
+        commands
+            .push(settings.cluster_flags.kubectl(format!("{arguments} -n {}", quote(namespace))));
+    }
+    commands.push(helm_rollback(record, settings));
+    format!("to go back, run `{}`", commands.join(" && "))
+}
+
+/// Says how to return to a revision that has an older image than the one that the operator owns.
+pub fn how_to_undo_despite_conflict(record: &Record, settings: &Settings) -> String {
+    format!(
+        "if you need to undo this upgrade, run `{}`. Without that flag, the older image in revision \
+         {} conflicts with the running one",
+        helm_rollback(record, settings),
+        record.revision,
+    )
+}
+
+fn helm_rollback(record: &Record, settings: &Settings) -> String {
+    let Record { name, revision, namespace, .. } = record;
+    let arguments = format!("rollback {} {revision} -n {}", quote(name), quote(namespace));
+    format!("{} --force-conflicts", settings.cluster_flags.helm(arguments))
+}

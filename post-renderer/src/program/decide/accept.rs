@@ -1,0 +1,82 @@
+//! Applies `--accept-image` to the verdicts about images.
+
+use belay_render_rules::{
+    accept::{self, AcceptImage, Candidate},
+    history::ChartChange,
+};
+
+use super::{
+    PodVerdicts,
+    change::{change_in_chart, classify_tag},
+};
+use crate::{
+    program::{
+        process::error::RunError,
+        read::{RelatedObjects, Run, Workload},
+    },
+    report::Report,
+    scan::Container,
+};
+
+pub(super) fn apply(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    pods: &mut [PodVerdicts<'_>],
+    report: &mut Report,
+) -> Result<(), RunError> {
+    check_accepted_names(run)?;
+
+    let mut candidates = Vec::new();
+    for workload in run.non_hook_workloads() {
+        for container in workload.followed_containers() {
+            let live = workload.live_image(container);
+            candidates.extend(live.map(|live| candidate(run, related, workload, container, live)));
+        }
+    }
+
+    for pod in pods {
+        let workload = pod.workload;
+        for (container, verdict) in pod.containers_mut() {
+            let question = workload.question(container);
+            let following = workload.following(container);
+            let is_meant = |live: &str| {
+                candidate(run, related, workload, container, live).is_meant(&candidates)
+            };
+            report.hint(accept::decide(&question, verdict, following, is_meant, &run.settings));
+        }
+    }
+    Ok(())
+}
+
+fn candidate<'a>(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    workload: &Workload<'_>,
+    container: &'a Container,
+    live: &'a str,
+) -> Candidate<'a> {
+    Candidate {
+        chart: container.image.as_deref().unwrap_or_default().trim(),
+        live,
+        // Any change of the chart counts here, even one to the live image.
+        is_changed: change_in_chart(run, workload, container, None) == ChartChange::Yes,
+        tag: classify_tag(related, workload, container, live),
+    }
+}
+
+/// Fails if `--accept-image` names a workload that the chart lacks. With a misspelt name, Helm
+/// would apply the new settings without the version that needs them.
+fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
+    let AcceptImage::Named(values) = &run.settings.accept_image else { return Ok(()) };
+    for value in values {
+        let is_in_chart = run.non_hook_workloads().any(|workload| {
+            accept::names_workload(value, workload.scanned.kind.as_str(), workload.name())
+        });
+        if !is_in_chart {
+            let workloads =
+                run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();
+            return Err(RunError::NoSuchWorkload { name: value.clone(), workloads });
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,60 @@
+//! Finds out how the chart has changed the image of a container.
+
+use belay_render_rules::{
+    chart_tag::{ChartTag, TagFacts},
+    history::ChartChange,
+    kept,
+};
+
+use crate::{
+    program::read::{RelatedObjects, Run, Workload},
+    scan::Container,
+};
+
+/// Whether the chart has changed a container's image since the deployed revision. A change to
+/// `live`, if that is given, does not count.
+pub(super) fn change_in_chart(
+    run: &Run<'_>,
+    workload: &Workload<'_>,
+    container: &Container,
+    live: Option<&str>,
+) -> ChartChange {
+    let Some(chart) = container.image.as_deref() else { return ChartChange::No };
+    if Some(chart) == live {
+        return ChartChange::No;
+    }
+    if !run.context.is_deploying() && run.observed.newest_record().is_err() {
+        // Without Helm, there may never be a revision to compare with. Only a higher version is
+        // certainly a change.
+        let is_higher = live.is_some_and(|live| kept::is_higher(chart, live));
+        return if is_higher { ChartChange::Yes } else { ChartChange::No };
+    }
+
+    let previous = match &workload.previous {
+        Ok(previous) => previous,
+        Err(why) => return ChartChange::Unknown(why.to_string()),
+    };
+    let change_of = |name| previous.change_of(&workload.scanned.kind.image_path(name), chart);
+
+    // A new container has no earlier image. It counts as unchanged if another one in its pod is.
+    let is_new = workload.live_image(container).is_none();
+    if is_new && workload.followed_now.iter().any(|name| change_of(name) == ChartChange::No) {
+        return ChartChange::No;
+    }
+    change_of(&container.full_name())
+}
+
+/// Whether the chart's image has been healthy on this workload, which now runs `live`.
+pub(super) fn classify_tag(
+    related: &RelatedObjects<'_>,
+    workload: &Workload<'_>,
+    container: &Container,
+    live: &str,
+) -> ChartTag {
+    let Some(chart) = container.image.as_deref() else { return ChartTag::Untried };
+    let Some(target) = workload.target_key() else { return ChartTag::Untried };
+
+    let earlier = workload.earlier_chart_image(container);
+    let releases = related.releases.get(&target).map_or(&[][..], Vec::as_slice);
+    TagFacts { chart: chart.trim(), earlier, live, releases }.classify()
+}
