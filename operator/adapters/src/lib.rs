@@ -9,18 +9,15 @@
 //!
 //! This crate is internal. Its items may change in any version.
 
-mod body;
-mod clock;
 mod driver;
-mod json_object;
-mod retry_after;
 
 pub mod argocd;
 pub mod cluster;
-pub mod credential_file;
-pub mod egress;
 pub mod forge;
 pub mod notify;
-pub mod registry;
 
-pub use self::clock::Clock;
+use belay_registry::support::{body, clock, json_object, retry_after};
+pub use belay_registry::{
+    self as registry, Clock,
+    support::{credential_file, egress},
+};

@@ -193,6 +193,14 @@ impl Console {
         lines.into_iter().try_for_each(|line| self.print_note(line))
     }
 
+    /// Replaces the last line of a terminal's standard error. Logs and pipes get nothing.
+    pub fn show_progress(&mut self, text: &str) {
+        if self.terminal.stderr_is_tty {
+            // The work goes on even if its progress cannot be shown.
+            write!(self.stderr, "\r\x1b[K{text}").and_then(|()| self.stderr.flush()).ok();
+        }
+    }
+
     /// Renders a line. It wraps only on a terminal, so that logs and pipes get whole lines.
     fn render(&self, line: &Line, style: Style, is_terminal: bool) -> String {
         match self.terminal.width {

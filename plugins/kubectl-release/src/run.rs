@@ -113,6 +113,7 @@ async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Er
         Verb::Adopt(args) => Box::pin(verbs::adopt::run(args, session)).await,
         Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,
         Verb::Record(args) => Box::pin(verbs::record::run(args, session)).await,
+        Verb::Outdated(args) => Box::pin(verbs::outdated::run(args, session)).await,
         Verb::Values(args) => Box::pin(verbs::values::run(args, session)).await,
         Verb::Owners(args) => Box::pin(verbs::owners::run(args, session)).await,
         Verb::Dashboard(args) => Box::pin(verbs::dashboard::run(args, session)).await,

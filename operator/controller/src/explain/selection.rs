@@ -1,7 +1,5 @@
 //! Selects a version as the operator would, for a target without blocks, approvals or history.
 
-use std::collections::BTreeMap;
-
 use belay_engine::{
     Timestamp,
     annotations::{Source, TargetSettings},
@@ -49,18 +47,8 @@ pub(super) fn select_version(
         Some(tag) => RunningImage { release_tag: None, image_tag: Some(tag) },
         None => add_placeholder(&mut releases),
     };
-    let context = SelectionContext {
-        releases: &releases,
-        running,
-        prefix: &belay_api::AnnotationPrefix::default(),
-        blocks: &[],
-        allowed: None,
-        missing_images: &BTreeMap::new(),
-        flaws: &BTreeMap::new(),
-        approvals: &BTreeMap::new(),
-        first_seen: &BTreeMap::new(),
-        now,
-    };
+    let prefix = belay_api::AnnotationPrefix::default();
+    let context = SelectionContext::without_history(&releases, running, &prefix, now);
     let selection = select(&settings, &context);
 
     let chosen = selection.chosen().map(|candidate| candidate.tag.clone());

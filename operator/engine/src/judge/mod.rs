@@ -29,6 +29,7 @@ pub use self::{
         Availability, ContainerFacts, Exit, KindFacts, PodFacts, ProgressingFacts, ReplicaFailure,
         RolloutFacts, StatefulSetFacts,
     },
+    pod_facts::pulled_digest,
     rollout::judge,
     sample::PodSample,
     stuck::stuck_pods,

@@ -191,7 +191,7 @@ fn container_facts(
 
 /// The digest under which the node pulled an image. An image ID without a repository has none: it
 /// is the digest of the image's configuration, which cannot be pulled as an image.
-fn pulled_digest(image_id: &str) -> Option<String> {
+pub fn pulled_digest(image_id: &str) -> Option<String> {
     let (_, digest) = image_id.rsplit_once('@')?;
     if is_digest(digest) { Some(digest.to_owned()) } else { None }
 }

@@ -1,6 +1,7 @@
 //! Chooses the version that becomes the next Release, and says what holds each other one back.
 
 mod approval;
+pub mod build_date;
 mod dead_end;
 mod form;
 mod gates;

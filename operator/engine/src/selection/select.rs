@@ -47,6 +47,29 @@ pub struct SelectionContext<'a> {
     pub now: Timestamp,
 }
 
+impl<'a> SelectionContext<'a> {
+    /// The inputs for a workload that has no blocks, approvals or earlier answers about images.
+    pub fn without_history(
+        releases: &'a Versions,
+        running: RunningImage<'a>,
+        prefix: &'a AnnotationPrefix,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            releases,
+            running,
+            prefix,
+            blocks: &[],
+            allowed: None,
+            missing_images: const { &BTreeMap::new() },
+            flaws: const { &BTreeMap::new() },
+            approvals: const { &BTreeMap::new() },
+            first_seen: const { &BTreeMap::new() },
+            now,
+        }
+    }
+}
+
 /// Why a tag is skipped although its name matches. Each variant holds the message for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ImageFlaw {

@@ -22,6 +22,7 @@ use crate::{
         history::args::HistoryArgs,
         hold::HoldArgs,
         leave::LeaveArgs,
+        outdated::OutdatedArgs,
         owners::args::OwnersArgs,
         record::RecordArgs,
         reject::RejectArgs,
@@ -146,6 +147,8 @@ Examples:
     Leave(LeaveArgs),
     /// Record the version that your pipeline has deployed as the target's active Release
     Record(RecordArgs),
+    /// List the images that have newer versions. This works without the operator
+    Outdated(OutdatedArgs),
     /// Write the running versions of a Helm release into its values files
     Values(ValuesArgs),
     /// Show who owns the fields of an object

@@ -13,6 +13,7 @@ pub mod history;
 pub mod left_behind;
 pub mod live;
 pub mod obstacle;
+pub mod outdated;
 pub mod pause;
 pub mod pipeline;
 pub mod plan;

@@ -12,6 +12,7 @@ pub mod hold;
 mod jobs;
 pub mod leave;
 pub mod names;
+pub mod outdated;
 pub mod owners;
 pub mod record;
 pub mod reject;

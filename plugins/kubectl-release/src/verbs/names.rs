@@ -83,6 +83,7 @@ fn target_names(verb: &mut Verb) -> Vec<&mut String> {
         // `owners` takes an object of any kind.
         Verb::Owners(_)
         | Verb::Dashboard(_)
+        | Verb::Outdated(_)
         | Verb::Record(_)
         | Verb::Values(_)
         | Verb::Version(_)

@@ -7,5 +7,6 @@ mod executor_tests;
 mod needs_tools;
 mod pages;
 mod picture;
+mod stories;
 
 use belay_suite::guide::{bed, page, session, shown};

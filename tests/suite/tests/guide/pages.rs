@@ -27,9 +27,10 @@ const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 const INSTALLED: &[&str] = &[
     "annotate",
     "charts",
-    "existing-releases",
+    "deploy",
     "git",
     "hold",
+    "manifests",
     "pipelines",
     "rollback",
     "troubleshooting",
@@ -41,9 +42,10 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[rstest]
 #[case("annotate")]
 #[case("charts")]
-#[case("existing-releases")]
+#[case("deploy")]
 #[case("git")]
 #[case("hold")]
+#[case("manifests")]
 #[case("pipelines")]
 #[case("rollback")]
 #[case("troubleshooting")]
@@ -52,11 +54,14 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
     Bed::installed().await?.play(page).await
 }
 
-/// The tutorial installs Belay, so it needs a cluster of its own.
+/// These pages install Belay, so each needs a cluster of its own.
+#[rstest]
+#[case::outdated("outdated")]
+#[case::tutorial("tutorial")]
 #[tokio::test]
-async fn the_tutorial_leads_to_an_update_a_chat_message_and_a_rollback() -> Result<()> {
+async fn a_page_leads_from_an_empty_cluster_to_an_update(#[case] page: &str) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
-    Bed::with_private_images_of("tutorial", private.cluster).await?.play("tutorial").await
+    Bed::with_private_images_of(page, private.cluster).await?.play(page).await
 }
 
 #[tokio::test]
@@ -91,7 +96,8 @@ fn names() -> Result<BTreeSet<String>> {
 fn every_page_with_commands_is_run() -> Result<()> {
     // The post-renderer's own tests run its page.
     let run =
-        [RECONFIGURING, INSTALLED, &SMOKE, &["install", "post-renderer", "tutorial"]].concat();
+        [RECONFIGURING, INSTALLED, &SMOKE, &["install", "outdated", "post-renderer", "tutorial"]]
+            .concat();
     let index = read_page("README")?;
     for name in names()? {
         let text = read_page(&name)?;

@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -30,6 +30,7 @@ struct FrontState {
     authorization: Option<String>,
     http: reqwest::Client,
     pages: AtomicUsize,
+    latency: OnceLock<Duration>,
     /// If it is throttled, when it serves the next page.
     next_page: Mutex<Option<Instant>>,
 }
@@ -47,6 +48,7 @@ impl Front {
             authorization,
             http: reqwest::Client::new(),
             pages: AtomicUsize::new(0),
+            latency: OnceLock::new(),
             next_page: Mutex::default(),
         });
 
@@ -67,6 +69,11 @@ impl Front {
     /// From now on it serves tags as Quay does: 100 to a page, and five pages a second.
     pub fn throttle(&self) {
         *self.state.next_page.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Makes every answer take this long, as that of a distant registry does.
+    pub fn slow_down(&self, latency: Duration) {
+        self.state.latency.get_or_init(|| latency);
     }
 
     /// How many pages of tags it has served.
@@ -90,6 +97,11 @@ impl FrontState {
         self: Arc<Self>,
         request: Request<Bytes>,
     ) -> Result<Response<Full<Bytes>>, tower::BoxError> {
+        if let Some(latency) = self.latency.get() {
+            #[expect(clippy::disallowed_methods, reason = "the latency that is simulated")]
+            tokio::time::sleep(*latency).await;
+        }
+
         let mut response = Response::new(Full::default());
         let sent = request.headers().get(header::AUTHORIZATION);
         if let Some(expected) = &self.authorization

@@ -4,23 +4,18 @@
 use std::collections::BTreeMap;
 
 use belay_api::annotations::AnnotationKey;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
 use crate::{
     annotations::{ContainerName, Source},
     image::ImageRef,
     observed::ImageAnswer,
     plan::target_view::Target,
-    selection::ImageFlaw,
-    time,
+    selection::{
+        ImageFlaw,
+        build_date::{is_long_before, is_plausible},
+    },
 };
-
-/// Half a year. The margin is wide because a higher version can have the older image: a maintained
-/// 1.x is often rebuilt after 2.0 was published.
-const MAX_AGE_GAP: SignedDuration = SignedDuration::from_hours(183 * 24);
-/// The start of 2013 as a Unix time, before any image was built. Reproducible builds claim 1970,
-/// 1980 or 2000.
-const FIRST_REAL_DATE: i64 = 1_356_998_400;
 
 /// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
 /// date is not asked for again.
@@ -74,7 +69,7 @@ pub(crate) fn flaw(
     }
     let running_answer = target.observed.images.get(target.asked_image_of(container))?.value()?;
     let running_built_at = build_date(target, running_answer)?;
-    if time::between(built_at, running_built_at) <= MAX_AGE_GAP {
+    if !is_long_before(built_at, running_built_at) {
         return None;
     }
 
@@ -95,12 +90,11 @@ pub(crate) fn old_build_date(target: &Target<'_>, answer: &ImageAnswer) -> Optio
         return None;
     }
     let built = build_date(target, answer)?;
-    (time::between(built, target.now) > MAX_AGE_GAP).then_some(built)
+    is_long_before(built, target.now).then_some(built)
 }
 
 /// When an image was built, if its date is plausible.
 fn build_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
     let ImageAnswer::Present { built, .. } = answer else { return None };
-    let tomorrow = time::after_signed(target.now, SignedDuration::from_hours(24));
-    built.filter(|built| built.as_second() >= FIRST_REAL_DATE && *built <= tomorrow)
+    built.filter(|built| is_plausible(*built, target.now))
 }

@@ -5,6 +5,7 @@ pub mod figure;
 pub mod machine;
 pub mod meter;
 pub mod operator;
+pub mod outdated;
 pub mod ownership;
 pub mod plugin;
 pub mod post_renderer;

@@ -110,6 +110,11 @@ pub const FIGURES: [Figure; 55] = [
         at_most: 2.0,
         measure: Measure::Seconds(operator::webhook_to_patched),
     },
+    Figure {
+        name: "operator/deploy-to-patched",
+        at_most: 2.0,
+        measure: Measure::Seconds(operator::deploy_to_patched),
+    },
     // From a publication to the patched Deployment, the slowest of ten. The goal is the poll
     // interval of 60 s plus 2 s.
     Figure {
@@ -328,6 +333,16 @@ pub const FIGURES: [Figure; 55] = [
         name: "plugin/dashboard-of-1000",
         at_most: 2.0,
         measure: Measure::Seconds(plugin::dashboard_of_1000),
+    },
+    Figure {
+        name: "plugin/outdated-against-crane",
+        at_most: 0.25,
+        measure: Measure::Times(outdated::time_against_crane),
+    },
+    Figure {
+        name: "plugin/outdated-memory",
+        at_most: 100.0,
+        measure: Measure::Mebibytes(outdated::peak_memory),
     },
 ];
 

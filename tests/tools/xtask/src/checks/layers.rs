@@ -1,7 +1,7 @@
 //! Checks the dependencies between crates, and the top-level files.
 //!
-//! The rules are those of docs/architecture.md: `api ← ownership ← workload ← engine ← adapters ←
-//! controller`, and `workload ← rules ← editor ← post-renderer`.
+//! The rules are those of docs/architecture.md: `api ← ownership ← workload ← engine ← registry ←
+//! adapters ← controller`, and `workload ← rules ← editor ← post-renderer`.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::{
 const CHECK: &str = "layers";
 
 /// The crates outside tests/, each with the workspace crates that it may use.
-const LAYERS: [(&str, &[&str]); 12] = [
+const LAYERS: [(&str, &[&str]); 13] = [
     ("belay-api", &[]),
     ("belay-commit", &[]),
     ("belay-connect", &[]),
@@ -22,7 +22,11 @@ const LAYERS: [(&str, &[&str]); 12] = [
     ("belay-render-rules", &["belay-api", "belay-ownership", "belay-workload"]),
     ("belay-editor", &["belay-connect", "belay-ownership", "belay-workload", "belay-render-rules"]),
     ("belay-engine", &["belay-api", "belay-ownership", "belay-workload"]),
-    ("belay-adapters", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
+    ("belay-registry", &["belay-api", "belay-connect", "belay-engine"]),
+    (
+        "belay-adapters",
+        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-registry"],
+    ),
     (
         "belay-operator",
         &[
@@ -54,6 +58,7 @@ const LAYERS: [(&str, &[&str]); 12] = [
             "belay-connect",
             "belay-ownership",
             "belay-engine",
+            "belay-registry",
             "belay-render-rules",
             "belay-editor",
         ],

@@ -18,8 +18,7 @@ pub(crate) enum Group {
     Packages,
     /// `cargo xtask cross`. Needs a package manager for conda-forge.
     Cross,
-    /// The download of servers without a package manager, against a mock channel. Compiles
-    /// rattler.
+    /// The download of servers without a package manager, against a mock channel.
     Fetch,
     /// Each main feature once, on one control plane and under both Helms.
     Smoke,

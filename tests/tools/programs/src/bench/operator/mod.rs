@@ -23,7 +23,10 @@ pub use self::{
     automation::automation_memory,
     digests::{digests_memory, digests_requests, digests_writes, push_to_patched},
     fleet::release_cpu,
-    moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted, webhook_to_patched},
+    moves::{
+        deploy_to_patched, fifty_at_once, publish_to_patched, pull_error_to_reverted,
+        webhook_to_patched,
+    },
     pauses::{pause_adds, scaled_objects_memory},
     rest::{
         adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, other_polls,

@@ -13,6 +13,7 @@ use belay_testkit::{
 };
 
 use super::scene::{self, Scene, Size};
+use crate::bench::programs::Programs;
 
 const MANY: usize = 50;
 
@@ -77,6 +78,39 @@ pub fn webhook_to_patched() -> Result<Vec<Duration>> {
             let event = Event::Release { repo, tag, action: ReleaseAction::Published };
             scene.github.deliver(&format!("http://{address}"), &event).await?;
             slowest = slowest.max(scene.runs(&version).await? - begun);
+        }
+        Ok(vec![slowest])
+    })?
+}
+
+/// The time from the start of `kubectl release deploy --yes` to the patched Deployment, for the
+/// slowest of ten targets.
+pub fn deploy_to_patched() -> Result<Vec<Duration>> {
+    wait::block_on(async {
+        let scene = Scene::start(size(10, &[])).await?;
+        let _operator = scene.operator().await?;
+        scene.healthy("v1.0.0").await?;
+
+        let mut slowest = Duration::ZERO;
+        for number in 0..10 {
+            let tag = format!("1.1.{number}");
+            scene.push(&tag).await?;
+            let mut deploy =
+                tokio::process::Command::new(Programs::find()?.path("kubectl-release")?);
+            deploy.args([
+                "deploy",
+                &format!("web-{number}"),
+                &tag,
+                "--yes",
+                "-n",
+                &scene.namespaces[0],
+            ]);
+            deploy.env("KUBECONFIG", scene.cluster.admin_kubeconfig());
+
+            let begun = Instant::now();
+            let ended = deploy.output().await?;
+            anyhow::ensure!(ended.status.success(), "{ended:?}");
+            slowest = slowest.max(scene.runs(&tag).await? - begun);
         }
         Ok(vec![slowest])
     })?

@@ -1,0 +1,259 @@
+//! Sends one request to a registry. It enforces the host policy, the size limit and the host's rate
+//! limit, and uses only the credential that the caller passes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, StatusCode, header};
+use jiff::Timestamp;
+use oci_client::secrets::RegistryAuth;
+use reqwest::Url;
+
+use super::{
+    Access, HostRefusal, Registry, RegistryError, RequestKind, ResponseProblem,
+    hosts::host_name,
+    pace::{FIRST_GAP, Priority},
+    reply::Reply,
+    throttles::{Bucket, DelayScope},
+};
+use crate::support::{
+    body::{self, BodyError},
+    clock::after,
+    retry_after,
+};
+
+/// The maximum number of redirects to follow.
+const MAX_REDIRECTS: u32 = 3;
+/// The delay after a 429 that names none.
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
+/// How long one request may wait in total before its retries.
+const MAX_RETRY_WAIT: Duration = Duration::from_secs(5);
+
+/// The `Accept` header for a manifest. It has all four media types, because a registry returns a
+/// different digest if the client does not accept an index.
+const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, \
+    application/vnd.oci.image.manifest.v1+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json, \
+    application/vnd.docker.distribution.manifest.v2+json";
+
+pub(super) struct RegistryRequest<'a> {
+    pub(super) kind: RequestKind,
+    pub(super) method: Method,
+    pub(super) url: Url,
+    pub(super) access: &'a Access,
+}
+
+impl<'a> RegistryRequest<'a> {
+    pub(super) fn get(kind: RequestKind, url: Url, access: &'a Access) -> Self {
+        Self { kind, method: Method::GET, url, access }
+    }
+
+    fn is_list(&self) -> bool {
+        self.kind == RequestKind::Tags
+    }
+
+    /// The kind of delay that this request must wait for, besides [`DelayScope::All`].
+    fn delay_scope(&self) -> DelayScope {
+        match self.kind {
+            RequestKind::Tags => DelayScope::Lists,
+            RequestKind::Manifest if self.method == Method::GET => DelayScope::Pulls,
+            _ => DelayScope::All,
+        }
+    }
+}
+
+/// A response that asks for fewer requests.
+struct Throttling {
+    status: StatusCode,
+    requested_wait: Option<Duration>,
+}
+
+impl Throttling {
+    /// Recognises a 429, and a 503 with `Retry-After`.
+    fn in_reply(reply: &Reply, now: Timestamp) -> Option<Self> {
+        let in_header = retry_after::in_headers(&reply.headers, now);
+        let requested_wait = match reply.status {
+            StatusCode::TOO_MANY_REQUESTS => {
+                in_header.or_else(|| retry_after::in_body(&reply.body, now))
+            }
+            StatusCode::SERVICE_UNAVAILABLE if in_header.is_some() => in_header,
+            _ => return None,
+        };
+        Some(Self { status: reply.status, requested_wait })
+    }
+
+    /// Decides which requests must wait after one of the scope `refused` was throttled.
+    fn scope_to_delay(&self, refused: DelayScope) -> DelayScope {
+        match refused {
+            // Lists often have a lower limit of their own, unless the host names a delay.
+            DelayScope::Lists if self.requested_wait.is_none() => DelayScope::Lists,
+            // A 429 means that the pulls are used up, whereas a 503 is about the whole host.
+            DelayScope::Pulls if self.status == StatusCode::TOO_MANY_REQUESTS => DelayScope::Pulls,
+            _ => DelayScope::All,
+        }
+    }
+}
+
+impl Registry {
+    /// Sends a request, follows its redirects, and reads the response. A 429, or a 503 with
+    /// `Retry-After`, is an error.
+    pub(super) async fn request(
+        &self,
+        mut request: RegistryRequest<'_>,
+    ) -> Result<Reply, RegistryError> {
+        // A token must come from the URL that was checked, so its request follows no redirect.
+        let mut redirects_left = if request.kind == RequestKind::Token { 0 } else { MAX_REDIRECTS };
+        loop {
+            let reply = self.send_within_limit(&request).await?;
+            match reply.redirect_target() {
+                Some(target) if redirects_left > 0 => request.url = target,
+                _ => return Ok(reply),
+            }
+            redirects_left -= 1;
+        }
+    }
+
+    /// Sends a request within the host's rate limit. If the host refuses a request for tags, or any
+    /// request while it is being paced, the request is repeated after a short delay.
+    async fn send_within_limit(
+        &self,
+        request: &RegistryRequest<'_>,
+    ) -> Result<Reply, RegistryError> {
+        let host = host_name(&request.url);
+        let kind = request.kind;
+        if let Err(refusal) = self.hosts.check_registry_request(&request.url, kind) {
+            return Err(RegistryError::NotAllowed { host, kind, refusal });
+        }
+
+        let bucket = Bucket { host: host.clone(), credential_id: request.access.credential_id };
+        let is_anonymous = bucket.credential_id.is_none();
+        let scope = request.delay_scope();
+        let priority = if request.is_list() { Priority::List } else { Priority::ImageCheck };
+        let mut waited = Duration::ZERO;
+
+        loop {
+            // A host has a pace, which is a gap between requests, once it has refused a list.
+            let pace = self.throttles().pace(&bucket);
+            if let Some(pace) = &pace {
+                pace.wait_for_turn(priority).await;
+            }
+            if let Some(until) = self.throttles().delayed_until(&bucket, scope, self.clock.now()) {
+                return Err(RegistryError::Throttled {
+                    host,
+                    kind,
+                    until,
+                    was_sent: false,
+                    is_anonymous,
+                });
+            }
+
+            let reply = self.with_timeout(&host, self.send(request, &host)).await?;
+            let now = self.clock.now();
+            let Some(throttling) = Throttling::in_reply(&reply, now) else {
+                if let Some(pace) = pace {
+                    pace.speed_up();
+                }
+                return Ok(reply);
+            };
+
+            if request.is_list() || pace.is_some() {
+                let pace = self.throttles().start_pace(&bucket);
+                // The retries of one request widen the gap between requests only once.
+                let is_first_refusal = waited.is_zero();
+                if is_first_refusal {
+                    pace.slow_down();
+                }
+
+                // Unless the host names a delay, each one is twice as long as the one before. A
+                // named delay is at least a second, so the retries always come to an end.
+                let delay = throttling.requested_wait.unwrap_or(waited + FIRST_GAP);
+                waited += delay;
+                if waited <= MAX_RETRY_WAIT {
+                    pace.pause_for(delay);
+                    continue;
+                }
+            }
+
+            let until = after(now, throttling.requested_wait.unwrap_or(DEFAULT_RETRY_AFTER));
+            self.throttles().record_delay(bucket, throttling.scope_to_delay(scope), until, now);
+            return Err(RegistryError::Throttled {
+                host,
+                kind,
+                until,
+                was_sent: true,
+                is_anonymous,
+            });
+        }
+    }
+
+    /// Sends one request, without checks, retries or redirects.
+    async fn send(
+        &self,
+        request: &RegistryRequest<'_>,
+        host: &str,
+    ) -> Result<Reply, RegistryError> {
+        let kind = request.kind;
+        let response = self.build_request(request).send().await;
+        let response = response.map_err(|error| transport_error(host, kind, error))?;
+        let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
+
+        // Google describes each of up to 10,000 images in one page of tags.
+        let limit =
+            if request.is_list() { self.size_limit.saturating_mul(2) } else { self.size_limit };
+        let encoding = head.headers.get(header::CONTENT_ENCODING);
+        let is_compressed = request.is_list()
+            && encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"));
+        let body = match body::read(body, limit).await {
+            Ok(body) if is_compressed => body::gunzip(&body, limit).map_err(|error| match error {
+                BodyError::TooLarge => ResponseProblem::TooLarge,
+                BodyError::Broken(_) => ResponseProblem::BrokenCompression,
+            }),
+            Ok(body) => Ok(body),
+            Err(BodyError::TooLarge) => Err(ResponseProblem::TooLarge),
+            Err(BodyError::Broken(error)) => return Err(transport_error(host, kind, error)),
+        };
+
+        let host = host.to_owned();
+        let body = match body {
+            Ok(body) => body,
+            Err(problem) if head.status.is_success() => {
+                return Err(RegistryError::Unreadable { host, kind, problem });
+            }
+            // The status of an error response is enough.
+            Err(_) => Bytes::new(),
+        };
+        let url = request.url.clone();
+        Ok(Reply { url, host, kind, status: head.status, headers: head.headers, body })
+    }
+
+    /// Adds the headers and the authorization to a request.
+    fn build_request(&self, request: &RegistryRequest<'_>) -> reqwest::RequestBuilder {
+        let RegistryRequest { kind, method, url, access } = request;
+        let builder = self.http.request(method.clone(), url.clone());
+        let builder = match kind {
+            RequestKind::Manifest => builder.header(header::ACCEPT, MANIFEST_TYPES),
+            RequestKind::Tags => builder
+                .header(header::ACCEPT, "application/json")
+                .header(header::ACCEPT_ENCODING, "gzip"),
+            RequestKind::Token | RequestKind::Blob => builder,
+        };
+
+        // A redirect must not take the credential to another host, port or scheme.
+        if url.origin() != access.issued_for.origin() {
+            return builder;
+        }
+        match &access.auth {
+            RegistryAuth::Bearer(token) => builder.bearer_auth(token),
+            RegistryAuth::Basic(user, password) => builder.basic_auth(user, Some(password)),
+            RegistryAuth::Anonymous => builder,
+        }
+    }
+}
+
+fn transport_error(host: &str, kind: RequestKind, error: reqwest::Error) -> RegistryError {
+    let host = host.to_owned();
+    match HostRefusal::find_in(&error) {
+        Some(refusal) => RegistryError::NotAllowed { host, kind, refusal: refusal.clone() },
+        None => RegistryError::Transport { host, kind, source: error.without_url() },
+    }
+}

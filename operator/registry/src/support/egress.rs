@@ -1,0 +1,109 @@
+//! TLS, proxy and other settings that all outbound HTTP clients share.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use belay_connect::{CertificateVerifier, matches_no_proxy};
+use reqwest::{ClientBuilder, Url};
+use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
+use rustls_platform_verifier::Verifier;
+
+/// The `User-Agent` that is sent to GitHub and to registries.
+pub const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why an HTTP client could not be built.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    #[error(transparent)]
+    Tls(#[from] rustls::Error),
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
+}
+
+/// The user name and password for a proxy.
+#[derive(Clone, Copy)]
+pub struct ProxyLogin<'a> {
+    user: &'a str,
+    password: &'a str,
+}
+
+impl<'a> ProxyLogin<'a> {
+    /// Parses `USER:PASSWORD`. Returns `None` if there is no colon.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (user, password) = text.split_once(':')?;
+        Some(Self { user, password })
+    }
+}
+
+/// An HTTP proxy.
+#[derive(Clone)]
+pub struct Proxy {
+    pub host: String,
+    inner: reqwest::Proxy,
+}
+
+impl Proxy {
+    /// Describes the proxy at `url`. `direct` lists the hosts that bypass it, in the syntax of Go's
+    /// `NO_PROXY`.
+    pub fn new(url: &Url, direct: &[String], login: Option<ProxyLogin<'_>>) -> Self {
+        let proxy = url.clone();
+        let direct = direct.join(",");
+        let mut inner = reqwest::Proxy::custom(move |destination| {
+            let is_direct =
+                destination.as_str().parse().is_ok_and(|uri| matches_no_proxy(&uri, &direct));
+            if is_direct { None } else { Some(proxy.clone()) }
+        });
+        if let Some(ProxyLogin { user, password }) = login {
+            inner = inner.basic_auth(user, password);
+        }
+
+        Self { host: url.host_str().unwrap_or_default().to_owned(), inner }
+    }
+}
+
+/// Shows only the host, because the proxy's login must never reach a log.
+impl fmt::Debug for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.host)
+    }
+}
+
+/// Prepares a client that neither follows redirects nor retries. It trusts `ca` in addition to the
+/// system's roots. Without `proxy`, the variables `HTTPS_PROXY` and `NO_PROXY` apply.
+///
+/// # Errors
+/// The certificates cannot be used.
+pub fn builder(
+    ca: &[CertificateDer<'static>],
+    proxy: Option<&Proxy>,
+) -> Result<ClientBuilder, rustls::Error> {
+    let builder = reqwest::Client::builder()
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+        .referer(false)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tls_backend_preconfigured(tls_config(ca)?);
+    Ok(match proxy {
+        Some(proxy) => builder.proxy(proxy.inner.clone()),
+        None => builder,
+    })
+}
+
+/// Builds reqwest's default TLS setup, except that a server may also present a certificate from
+/// `ca` as its own.
+fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let chain_verifier = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
+
+    // rustls calls every custom verifier dangerous. This one still checks every certificate.
+    let mut tls = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(CertificateVerifier::new(
+            ca.to_vec(),
+            Arc::new(chain_verifier),
+        )))
+        .with_no_client_auth();
+    tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+    Ok(tls)
+}

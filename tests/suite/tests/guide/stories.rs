@@ -1,0 +1,50 @@
+//! Shell sessions that are too long for the guide. They are in the folder `stories`, in the format
+//! of its pages, and paste the commands that Belay prints.
+
+use std::fs;
+
+use anyhow::{Context as _, Result};
+use belay_suite::{
+    guide::{bed::Bed, session::top},
+    helms::Major,
+};
+use belay_testkit::cluster::{Options, PrivateCluster};
+use rstest::rstest;
+
+async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
+    let read =
+        |name| fs::read_to_string(top(&format!("tests/suite/tests/guide/stories/{name}.md")));
+    let text = read("start")? + &read(name)?;
+    let suffix = if major == Major::Three { "-3" } else { "-4" };
+    let played = bed.play_with(name, &text, major, suffix).await;
+    played.map(drop).with_context(|| format!("the story {name}\n{}", bed.trouble()))
+}
+
+#[rstest]
+#[case::choices("choices", Major::Four)]
+#[case::two_clusters("two-clusters", Major::Four)]
+#[case::ways_back("ways-back", Major::Four)]
+#[case::dropped("dropped", Major::Four)]
+#[case::dropped_with_helm_3("dropped", Major::Three)]
+#[tokio::test]
+async fn a_person_steps_in(#[case] name: &str, #[case] major: Major) -> Result<()> {
+    play(Bed::installed().await?, name, major).await
+}
+
+/// The last story stops the operator, so these need a cluster of their own.
+#[tokio::test]
+async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let values = ["kinds={Deployment,StatefulSet,CronJob}", "migrations.enabled=true"];
+    let bed = Bed::installed_in(private.cluster, &values).await?;
+
+    tokio::try_join!(play(&bed, "hotfix", Major::Three), play(&bed, "hotfix", Major::Four))?;
+    play(&bed, "no-operator", Major::Four).await
+}
+
+#[tokio::test]
+async fn outdated_works_without_belay_and_says_what_it_cannot_know() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::with_private_images_of("logins-4", private.cluster).await?;
+    play(&bed, "logins", Major::Four).await
+}

@@ -1,0 +1,114 @@
+//! Benchmarks of `kubectl release outdated`, against a distant registry with a password.
+
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Result, ensure};
+use belay_components::Binary;
+use belay_testkit::{
+    Cluster,
+    cluster::Options,
+    objects::Workload,
+    registry::{Front, Registry},
+    wait,
+};
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::{Api, api::PostParams};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::{
+    meter::{Job, Usage},
+    programs::Programs,
+};
+
+const WORKLOADS: usize = 500;
+const REPOSITORIES: usize = 100;
+const LATENCY: Duration = Duration::from_millis(100);
+
+/// The time of `outdated -A`, relative to one `crane ls` for each repository.
+pub fn time_against_crane() -> Result<Vec<f64>> {
+    wait::block_on(async {
+        let bed = Bed::start().await?;
+        let usage = bed.run_outdated().await?;
+
+        let begun = Instant::now();
+        for number in 0..REPOSITORIES {
+            let crane = bed.cluster.tool(Binary::Crane)?.env("DOCKER_CONFIG", bed.folder.path());
+            crane.args(["ls", &bed.repository(number)]).ok().await?;
+        }
+        Ok(vec![usage.wall.div_duration_f64(begun.elapsed())])
+    })?
+}
+
+pub fn peak_memory() -> Result<Vec<f64>> {
+    wait::block_on(async {
+        let usage = Bed::start().await?.run_outdated().await?;
+        Ok(vec![u32::try_from(usage.peak)?.into()])
+    })?
+}
+
+struct Bed {
+    cluster: Cluster,
+    front: Front,
+    /// It holds Docker's configuration, and the output.
+    folder: TempDir,
+    _registry: Registry,
+}
+
+impl Bed {
+    async fn start() -> Result<Self> {
+        let cluster = Cluster::start(Options::server_alone()).await?;
+        let registry = Registry::start(&cluster).await?;
+        for tag in ["1.0.0", "1.1.0", "2.0.0"] {
+            registry.push("acme/web", tag).await?;
+        }
+        // The front serves that one repository under every name.
+        let front = registry.front("acme/web", Some(("bench", "secret"))).await?;
+        front.slow_down(LATENCY);
+
+        let folder = TempDir::new()?;
+        let logins =
+            json!({ "auths": { front.host(): { "username": "bench", "password": "secret" } } });
+        fs::write(folder.path().join("config.json"), logins.to_string())?;
+        let bed = Self { cluster, front, folder, _registry: registry };
+
+        let api: Api<Deployment> =
+            Api::namespaced(bed.cluster.admin()?, &bed.cluster.namespace("bench").await?);
+        for number in 0..WORKLOADS {
+            let image = format!("{}:1.0.0", bed.repository(number % REPOSITORIES));
+            let workload = Workload::deployment(&format!("web-{number}")).image("app", &image);
+            api.create(&PostParams::default(), &serde_json::from_value(workload.json().clone())?)
+                .await?;
+        }
+        Ok(bed)
+    }
+
+    fn repository(&self, number: usize) -> String {
+        format!("{}/acme/web-{number}", self.front.host())
+    }
+
+    /// Fails unless every row is right, and each repository was listed once.
+    async fn run_outdated(&self) -> Result<Usage> {
+        let programs = Programs::find()?;
+        let output = self.folder.path().join("output");
+        let job = Job::new(
+            &programs.path("meter")?,
+            &programs.path("kubectl-release")?,
+            Path::new("/dev/null"),
+            &output,
+        )
+        .args(["outdated", "-A", "-o=custom-columns=NEWEST:.newest"])
+        .env("KUBECONFIG", self.cluster.admin_kubeconfig())
+        .env("DOCKER_CONFIG", self.folder.path())
+        .env("BELAY_ALLOW_HOST", format!("http://{}", self.front.host()))
+        .expecting(format!("NEWEST\n{}", "2.0.0\n".repeat(WORKLOADS)));
+
+        let usage = tokio::task::spawn_blocking(move || job.run()).await??;
+        ensure!(self.front.pages() == REPOSITORIES, "it asked for {} lists", self.front.pages());
+        Ok(usage)
+    }
+}
