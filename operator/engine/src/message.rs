@@ -7,14 +7,15 @@ use std::fmt;
 /// A status shows both parts. A notification shows only the cause, and gets its next step from
 /// [`crate::advice`], which checks that the step is safe.
 ///
-/// Neither part contains a command, because the operator cannot know which context its reader needs.
+/// Neither part contains a command, because the operator cannot know which context its reader
+/// needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Message {
     pub cause: String,
     /// What a person can do, in words.
     pub advice: Option<String>,
-    /// The next step, if only the plan can work it out. It goes into the note `NextCommand`, and the
-    /// plugin adds its own context to it.
+    /// The next step, if only the plan can work it out. It goes into the note `NextCommand`, and
+    /// the plugin adds its own context to it.
     pub command: Option<String>,
 }
 

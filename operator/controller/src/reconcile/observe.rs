@@ -7,6 +7,7 @@ use belay_api::{AnnotationPrefix, ReleaseTarget, TargetName, annotations::Annota
 use belay_engine::{
     Timestamp,
     analysis::Templates,
+    deploy::DeployRequest,
     observed::{
         Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, SourceAnswer,
         TargetRecord,
@@ -85,7 +86,19 @@ impl Operator {
         // because that Release is never deleted.
         let has_several_releases =
             snapshot.target.as_ref().is_some_and(|id| self.stores.release_count(id) > 1);
+        // The answer to a request of `deploy` depends on a freeze, which may have just begun or
+        // ended.
+        let awaits_answer = snapshot
+            .workload
+            .as_ref()
+            .and_then(|workload| {
+                DeployRequest::from_workload(&workload.facts, &self.settings.prefix)
+            })
+            .is_some_and(|request| request.answer.is_none());
         match self.namespaces.cached(key.namespace()) {
+            _ if awaits_answer => {
+                prefetched.namespace = self.namespaces.read(key.namespace()).await
+            }
             Some(cached) => prefetched.namespace = cached,
             None if !is_warming_up && (has_several_releases || snapshot.workload.is_some()) => {
                 prefetched.namespace = self.namespaces.read(key.namespace()).await;

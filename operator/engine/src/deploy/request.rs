@@ -109,10 +109,7 @@ impl DeployRequest {
     }
 
     /// The request on a workload, unless a restore or `kubectl rollout undo` has put it there.
-    pub(crate) fn from_workload(
-        workload: &WorkloadFacts,
-        prefix: &AnnotationPrefix,
-    ) -> Option<Self> {
+    pub fn from_workload(workload: &WorkloadFacts, prefix: &AnnotationPrefix) -> Option<Self> {
         let key = AnnotationKey::Deploy;
         let request = Self::parse(workload.annotation(prefix, key)?)?;
         let mut undone = workload.undo.iter().flat_map(|undo| &undo.written);

@@ -41,8 +41,8 @@ use crate::annotations::ContainerName;
 pub struct RolloutLimits {
     /// When the API server accepted the image, by the server's clock if that is known.
     pub applied_at: Timestamp,
-    /// The restarts of older pods may have had other causes. This is before `applied_at` if somebody
-    /// else has written the image, because the first pods then exist before Belay notices.
+    /// The restarts of older pods may have had other causes. This is before `applied_at` if
+    /// somebody else has written the image, because the first pods then exist before Belay notices.
     pub pods_since: Timestamp,
     /// The longest time that the rollout may go without progress.
     pub deadline: Duration,

@@ -66,11 +66,18 @@ fn a_fault_of_the_environment_is_tried_again_and_holds_no_other_target_back(
     assert_eq!(case.last("v1.1.0").ordinal, tries);
 }
 
-#[test]
-fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict() {
+#[rstest]
+fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict(
+    #[values(None, Some("helm"), Some("kubectl-set"))] deployed_by: Option<&str>,
+) {
     let mut case = Case::new();
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
+    // The pods of another tool's rollout exist before Belay learns of it.
+    let created = at(case.now - i64::from(deployed_by.is_some()));
+    if let Some(manager) = deployed_by {
+        case.write(manager, false, &image("1.1.0"));
+    }
     case.work(5);
 
     let mut announced = Vec::new();
@@ -82,12 +89,8 @@ fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict() {
             ..ContainerFacts::new("app".parse().unwrap())
         };
         let old = PodFacts { created: at(case.now - DAY), ready: true, ..PodFacts::default() };
-        let new = PodFacts {
-            is_new: true,
-            created: at(case.now),
-            containers: vec![container],
-            ..PodFacts::default()
-        };
+        let new =
+            PodFacts { is_new: true, created, containers: vec![container], ..PodFacts::default() };
         case.observed.pods = Fact::known(vec![old, new], at(case.now));
         let events = news(&mut case, 40).into_iter();
         announced.extend(events.map(|event| (restarts, event.kind, event.from, event.to)));

@@ -50,8 +50,8 @@ pub struct ClusterFlags {
 }
 
 impl ClusterFlags {
-    /// Adds an option once for each value that is not empty. It takes the option's name for kubectl,
-    /// and its name for Helm if Helm has it. Never pass a credential.
+    /// Adds an option once for each value that is not empty. It takes the option's name for
+    /// kubectl, and its name for Helm if Helm has it. Never pass a credential.
     #[must_use]
     pub fn with(
         mut self,

@@ -115,8 +115,8 @@ pub struct ClusterArgs {
 }
 
 impl ClusterArgs {
-    /// Returns the flags that a suggested command repeats, so that it reaches the same cluster as the
-    /// same user. Credentials are not among them.
+    /// Returns the flags that a suggested command repeats, so that it reaches the same cluster as
+    /// the same user. Credentials are not among them.
     pub fn flags_to_repeat(&self) -> ClusterFlags {
         let ca_file = self.certificate_authority.as_deref().map(Path::display);
         ClusterFlags::default()

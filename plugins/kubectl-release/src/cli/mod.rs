@@ -39,6 +39,7 @@ const VERBS_AND_EXAMPLES: &str = "\
 Read:
   status       show which version runs, which one should run, and any problem
   history      list the versions that a target has run, or what happened to all targets
+  outdated     list the images that have newer versions, also without the operator
   owners       show which field manager owns each field of an object
   dashboard    serve a web page on this machine that shows the targets and acts on them
 Change:
@@ -238,7 +239,7 @@ mod tests {
         };
         let writers: Vec<_> =
             command.get_subcommands().filter(|verb| has_flag(verb, "dry-run")).collect();
-        assert_eq!(writers.len(), 8);
+        assert_eq!(writers.len(), 9);
         for verb in writers {
             let help = verb.get_after_help().map(ToString::to_string).unwrap_or_default();
             let examples: Vec<_> =

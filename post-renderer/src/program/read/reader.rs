@@ -90,7 +90,8 @@ impl Reader {
         };
         let Some((first, others)) = targets.split_first() else { return Vec::new() };
         let mut lists = vec![runtime.block_on(list(first))];
-        // After a failure, the other lists would most likely fail too, and Helm would wait for each.
+        // After a failure, the other lists would most likely fail too, and Helm would wait for
+        // each.
         match lists[0].clone() {
             Ok(_) => lists.extend(runtime.block_on(concurrently(others.iter().map(&list)))),
             failure => lists.resize(targets.len(), failure),

@@ -78,6 +78,7 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     for (query, command) in [
         ("approve&version=v1.2.0", "approve web v1.2.0"),
         ("reject&version=v1.2.0", "reject web v1.2.0"),
+        ("deploy&version=v1.2.0", "deploy web v1.2.0"),
         ("hold", "hold web"),
         ("resume&version=v1.2.0", "resume web --allow v1.2.0"),
         ("rollback", "rollback web"),
@@ -100,7 +101,8 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
         let link = action(&bed, query);
         bed.wait(&format!("{query} to be accepted"), || async {
             let answer = served.confirm(&link, &served.plan(&link).await?).await?;
-            has(&answer.text().await?, &["has accepted the change"])
+            ensure!(!answer.url().path().ends_with("action"), "{}", answer.text().await?);
+            Ok(())
         })
         .await
     };
@@ -110,6 +112,9 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     assert!(is_held(&bed).await?);
     apply("resume").await?;
     assert!(!is_held(&bed).await?);
+    bed.release("v1.3.0").await?;
+    apply("deploy&version=v1.3.0").await?;
+    bed.wait_for_healthy("web", "v1.3.0").await?;
     operator.stop().await
 }
 
@@ -130,6 +135,7 @@ async fn a_missing_permission_and_a_stopped_operator_show_on_the_page() -> Resul
 
     let page = served.html(&format!("?target={}/web", bed.namespace)).await?;
     has(&page, &["Pods could not be read", "Releases could not be read", "forbidden"])?;
+    ensure!(!page.contains("action?"), "it has a button that this account may not use: {page}");
     has(&served.html("?target=default/web").await?, &["nothing to show", "forbidden"])?;
 
     let hold = action(&bed, "hold");

@@ -6,6 +6,7 @@ use belay_api::target::{Gate, Note};
 use jiff::Timestamp;
 
 use crate::{
+    annotations::Source,
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
@@ -89,6 +90,18 @@ pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Opt
 
 fn describe_not_allowed(target: &Target<'_>) -> String {
     let repo = &target.settings.repo;
+    // By default, Belay asks only the registries that the workload already uses.
+    if let Source::Registry(source) | Source::FixedTag(source, _) = repo
+        && let Some(running) = target.asked_image()
+        && running.repository().host() != source.host()
+    {
+        return format!(
+            "{repo} is not permitted, or does not exist, and the image still comes from {}; to move it, \
+             upgrade with --accept-image, or else see the chart's registry.allow and allowHosts",
+            running.repository().host()
+        );
+    }
+
     let values = if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
     format!("{repo} is not permitted, or does not exist; see the chart's {values}")
 }

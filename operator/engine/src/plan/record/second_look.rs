@@ -168,8 +168,8 @@ impl SecondLook<'_> {
         if let Some(healthy) = healthy_since(self.previous)
             && findings.is_due_or_wake(time::after(healthy, target.settings.bake), target.now)
         {
-            // In `BothFail`, the old pods have recovered beside those of the release, so the release
-            // was not the cause.
+            // In `BothFail`, the old pods have recovered beside those of the release, so the
+            // release was not the cause.
             return Some(if state == State::BothFail {
                 conclude(stored, AtFaultReason::PreviousFailedToo, stored.previous.clone())
             } else {

@@ -260,6 +260,9 @@ fn held_condition(target: &Target<'_>) -> Option<HeldCondition> {
         Hold::Tag(tag) if !target.is_held_at_other_version() => {
             HeldCondition::on_hold(format!("held at {tag}"), record.as_ref())
         }
+        Hold::Tag(_) if target.was_deployed_past_hold() => {
+            HeldCondition::on_hold("updates are held".to_owned(), record.as_ref())
+        }
         Hold::Tag(tag) => {
             let by = record.map(|record| format!(" ({record})")).unwrap_or_default();
             let message =

@@ -180,10 +180,10 @@ impl<'a> Target<'a> {
 
     /// When a release that is not to blame gets another try, after this number of `failures`.
     ///
-    /// Returns `None` if a person must decide. That is so once its containers have run and failed in
-    /// two tries, because a bad release can find the same excuse every time. It is also so if each
-    /// try takes the workload down, although a release that the cluster kept from starting gets a
-    /// second try even then.
+    /// Returns `None` if a person must decide. That is so once its containers have run and failed
+    /// in two tries, because a bad release can find the same excuse every time. It is also so if
+    /// each try takes the workload down, although a release that the cluster kept from starting
+    /// gets a second try even then.
     pub(crate) fn next_try(&self, release: &Release, failures: i32) -> Option<Timestamp> {
         // A request of `deploy` is used only once.
         let prefix = &self.operator.prefix;

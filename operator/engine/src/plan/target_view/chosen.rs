@@ -36,6 +36,14 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Whether a person has chosen the running version although the present hold was in place.
+    pub(crate) fn was_deployed_past_hold(&self) -> bool {
+        let accepted = self.request.as_ref().and_then(|request| request.acceptance());
+        self.active.is_some_and(|active| self.choice_of(tag(active)).is_some())
+            && accepted
+                .is_some_and(|accepted| accepted.knows_hold(self.workload, &self.operator.prefix))
+    }
+
     /// Whether a person has asked for this version, with `allow` or with `deploy`.
     pub(crate) fn is_asked_for(&self, version: &str) -> bool {
         let request = self.request.as_ref().filter(|request| request.refusal().is_none());

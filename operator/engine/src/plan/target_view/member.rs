@@ -230,7 +230,8 @@ impl<'a> Member<'a> {
             .filter(|request| request.acceptance().is_some_and(|accepted| accepted.version == tag))
     }
 
-    /// Whether its annotation `allow`, or `deploy --force`, lets it try `tag` in spite of this block.
+    /// Whether its annotation `allow`, or `deploy --force`, lets it try `tag` in spite of this
+    /// block.
     pub(crate) fn allow_overrides(&self, block: &Block, tag: &str) -> bool {
         if self.request_for(tag).is_some_and(|request| request.overrides(block)) {
             return true;

@@ -486,15 +486,13 @@ mod tests {
 
     #[test]
     fn no_fix_deploys_a_blocked_version() {
-        let status = json!({
-            "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }],
-            "blocked": [{ "from": "v1.2.0", "reason": "RolloutFailed" }],
-        });
+        let status = json!({ "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }] });
         let snapshot = &snapshot(&[], serde_json::from_value(status).unwrap());
         let prefix = &AnnotationPrefix::default();
         let target = TargetInputs { snapshot, prefix, namespace: None, guards: &Guards::default() };
         let findings = format!("{:?}", check_target(&target, at(100)));
-        assert!(findings.contains("publish a release"), "{findings}");
+        // Whether a new release helps depends on the cause of the block, which `why` reads.
+        assert!(findings.contains("kubectl release why web"), "{findings}");
         assert!(!findings.contains("--allow"), "{findings}");
     }
 

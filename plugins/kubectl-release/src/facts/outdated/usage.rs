@@ -52,7 +52,8 @@ pub enum Support {
 }
 
 impl ImageUse {
-    /// Lists each image of a workload once. Its main container comes first, and init containers last.
+    /// Lists each image of a workload once. Its main container comes first, and init containers
+    /// last.
     pub fn find_all(object: &DynamicObject, prefix: &AnnotationPrefix) -> Vec<Self> {
         let workload = LiveWorkload::from_object(object, prefix);
         let kind = workload.workload_kind();

@@ -97,8 +97,8 @@ pub(super) fn describe_next_update(
         format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
     } else if to_rank.is_downgrade_from(&from_rank) {
         format!(
-            "releases above {to_tag} up to {from_tag} are blocked; the next new release will \
-             be applied; --hold to stay"
+            "the existing releases above {to_tag} up to {from_tag} are blocked; the next new \
+             release will be applied; --hold to stay"
         )
     } else {
         "nothing is blocked; the next newer release will be applied; --hold to stay".to_owned()

@@ -3,7 +3,7 @@
 //! Many charts offer only `podAnnotations`, but the operator reads only the annotations of the
 //! workload itself. It then ignores the workload without any error.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_api::{AnnotationPrefix, NextStep, annotations::AnnotationKey, shell::quote};
 use belay_engine::advice::Suggestion;
 use kube::{ResourceExt as _, api::DynamicObject};
 
@@ -39,6 +39,13 @@ pub fn misplaced_annotations(
          or run Helm with --post-renderer belay, which copies such annotations",
         kind.as_str()
     );
+    // Belay has updated it, so the post-renderer had copied the settings until Helm ran without it.
+    let has = |key: &str| object.annotations().contains_key(key);
+    if has(&prefix.key(AnnotationKey::Release)) && has("meta.helm.sh/release-name") {
+        let advice = NextStep::Advice("upgrade again with --post-renderer belay");
+        return Some(SetupProblem::certain(message, vec![advice.into()]));
+    }
+
     let fix = format!(
         "kubectl annotate {} {} -n {} {}",
         kind.singular(),

@@ -68,7 +68,8 @@ pub struct ChartContainer {
     pub template: String,
     /// The label `app.kubernetes.io/version`, the only trace of a subchart's `appVersion`.
     pub version_label: Option<String>,
-    /// Whether it is in a hook, Job or CronJob, to which the post-renderer gives a workload's image.
+    /// Whether it is in a hook, Job or CronJob, to which the post-renderer gives a workload's
+    /// image.
     pub is_job: bool,
 }
 

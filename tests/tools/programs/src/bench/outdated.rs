@@ -37,7 +37,8 @@ pub fn time_against_crane() -> Result<Vec<f64>> {
 
         let begun = Instant::now();
         for number in 0..REPOSITORIES {
-            let crane = bed.cluster.tool(Binary::Crane)?.env("DOCKER_CONFIG", bed.folder.path());
+            // The registry that is downloaded is a link to crane.
+            let crane = bed.cluster.tool(Binary::Registry)?.env("DOCKER_CONFIG", bed.folder.path());
             crane.args(["ls", &bed.repository(number)]).ok().await?;
         }
         Ok(vec![usage.wall.div_duration_f64(begun.elapsed())])

@@ -13,13 +13,13 @@ use super::{
     control_plane::control_plane_ready_samples,
     figure::{Figure, Measure, Measured, Outcome},
     machine::Machine,
-    operator,
+    operator, outdated,
     ownership::lookup_samples,
     plugin, post_renderer,
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 55] = [
+pub const FIGURES: [Figure; 58] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",

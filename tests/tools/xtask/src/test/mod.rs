@@ -135,7 +135,8 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
     }
 
     jobs.retain(|job| selection.groups().contains(&job.group));
-    jobs.sort_by_key(|job| job.group);
+    // The engine's tests take longest, and one core would be idle if they started last.
+    jobs.sort_by_key(|job| (job.group, job.name.starts_with("operator/engine")));
     Ok(jobs)
 }
 
