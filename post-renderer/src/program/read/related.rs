@@ -115,7 +115,7 @@ impl<'a> RelatedObjects<'a> {
         let (workloads, targets): (Vec<_>, Vec<_>) = run
             .non_hook_workloads()
             .filter(|workload| {
-                workload.is_missing() || is_behind_chart(workload) || has_changed_tag(workload)
+                workload.is_missing() || is_behind_chart(workload) || has_changed_tag(run, workload)
             })
             .filter_map(|workload| Some((workload, workload.target_key()?)))
             .unzip();
@@ -270,16 +270,16 @@ fn is_behind_chart(workload: &Workload<'_>) -> bool {
 }
 
 /// Whether the chart has changed a followed image to another one than the live one.
-fn has_changed_tag(workload: &Workload<'_>) -> bool {
+fn has_changed_tag(run: &Run<'_>, workload: &Workload<'_>) -> bool {
     workload.followed_containers().any(|container| {
         let Some(chart) = container.image.as_deref() else { return false };
         let Some(live) = workload.live_image(container) else { return false };
         let path = workload.scanned.kind.image_path(&container.full_name());
-        let is_unchanged = workload
-            .previous
-            .as_ref()
-            .is_ok_and(|previous| previous.change_of(&path, chart) == ChartChange::No);
-        !is_unchanged && !is_same_version(chart, live)
+        let may_be_changed = match &workload.previous {
+            Ok(previous) => previous.change_of(&path, chart) != ChartChange::No,
+            Err(_) => run.context.is_deploying(),
+        };
+        may_be_changed && !is_same_version(chart, live)
     })
 }
 

@@ -9,12 +9,15 @@ use serde_json::{Value, json};
 use crate::story::{Story, Way};
 
 impl Story {
-    /// Returns `belay`'s lines.
+    /// Returns `belay`'s lines about the chart.
     async fn upgrade(&self, flags: &str) -> Result<String> {
         let words = format!("upgrade web CHART BELAY --reuse-values {flags}");
         let ended = self.helm(words.trim_end()).await?;
         ensure!(ended.status.success(), "{ended:?}");
-        let lines = ended.stderr.lines().filter(|line| line.starts_with("belay: "));
+        let lines = ended
+            .stderr
+            .lines()
+            .filter(|line| line.starts_with("belay: ") && !line.contains("to undo this upgrade"));
         Ok(lines.collect::<Vec<_>>().join("\n"))
     }
 

@@ -80,8 +80,9 @@ impl Team {
     }
 
     async fn upgrade(&self, file: &str) -> Result<()> {
-        let list =
-            async |kind| self.story.kubectl(&format!("get {kind} -o=jsonpath={{..image}}")).await;
+        let list = async |kind| {
+            self.story.kubectl(&format!("get {kind} -o=jsonpath={{..containers[*].image}}")).await
+        };
         let all_have_moved = || async {
             let images = list("deployments").await?;
             ensure!(self.images_in(&images).iter().all(|image| self.is_running(image)), "{images}");

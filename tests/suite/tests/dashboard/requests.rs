@@ -81,7 +81,6 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
         ("deploy&version=v1.2.0", "deploy web v1.2.0"),
         ("hold", "hold web"),
         ("resume&version=v1.2.0", "resume web --allow v1.2.0"),
-        ("rollback", "rollback web"),
     ] {
         let words: Vec<_> = command.split(' ').chain(["--dry-run", PATIENT]).collect();
         bed.wait(&format!("the page to show the plan of `{command}`"), || async {
@@ -95,6 +94,10 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     }
     assert!(!is_held(&bed).await?);
     gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
+
+    // The plan of a rollback has sentences of its own.
+    let plan = served.plan(&action(&bed, "rollback")).await?.join("\n");
+    has(&plan, &["Belay replaces 1.1.0 with 1.0.0"])?;
 
     // The operator may still change a plan in answer to the action before.
     let apply = async |query| {

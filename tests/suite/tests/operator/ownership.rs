@@ -142,7 +142,9 @@ async fn the_image_of_an_unknown_manager_is_never_forced() -> Result<()> {
     bed.wait_for_healthy("web", "v1.0.0").await?;
     bed.release("v1.1.0").await?;
     let message = stalled(&bed, "web", StalledReason::FieldConflict).await?;
-    assert!(message.contains("terraform") && message.contains("adopt web"), "{message}");
+    assert!(message.contains("terraform"), "{message}");
+    let conditions = target(&bed, "web").await?.conditions;
+    assert!(conditions.iter().any(|note| note.message.contains("adopt web")), "{conditions:?}");
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     let applies = |plan: &FaultPlan| {

@@ -205,7 +205,7 @@ async fn doctor_exits_with_3_if_a_finding_needs_action() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_forbidden_read_is_a_warning_and_nothing_is_guessed() -> Result<()> {
+async fn a_forbidden_read_is_skipped_and_nothing_is_guessed() -> Result<()> {
     let scene = Scene::new().await?;
     let _ = scene.helm(Major::Four, "install", "--set image.tag=1.0.0").await?.ok()?;
     scene.roll("1.1.0").await?;
@@ -223,8 +223,9 @@ async fn a_forbidden_read_is_a_warning_and_nothing_is_guessed() -> Result<()> {
         &doctor,
         &[
             "you may not: create rollbacks, patch deployments",
-            "operator: unknown",
-            "Deployments without a ReleaseTarget: unknown",
+            "the operator's Deployment: not checked",
+            "Deployments without a ReleaseTarget: not checked",
+            "forecast for Helm: not checked",
             "next `helm upgrade` unknown: secrets is forbidden",
             "next `helm upgrade --post-renderer belay` keeps 1.1.0",
             "0 errors",

@@ -48,7 +48,7 @@ async fn a_rollback_a_hold_and_a_freeze_say_who_and_why() -> Result<()> {
     bed.release("v1.1.0").await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
     let never = cli(&bed, &["rollback", "web", "--to", "1.0.5", "--yes"]).run().await;
-    has(&never.stderr, &["kubectl set image", "hint: kubectl release hold web"])?;
+    has(&never.stderr, &["kubectl release deploy web", "1.0.5"])?;
 
     let reason = "it's $(slow)";
     let words = ["rollback", "web", "--hold", "--yes", "--wait=60s", "--reason", reason];

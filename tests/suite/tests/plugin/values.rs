@@ -95,7 +95,9 @@ async fn plain_helm_renders_the_running_images_from_the_written_values(
     assert_eq!(images(&helm(&scene, major, "template", &file).await?), running);
     assert_eq!(run(&["-f", &name, "--check"]).await.ok()?, "");
 
-    fs::write(&file, run(&[]).await.answer()?)?;
+    let printed = run(&[]).await;
+    has(&printed.stderr, &["appVersion"])?;
+    fs::write(&file, printed.ok()?)?;
     assert_eq!(images(&helm(&scene, major, "template", &file).await?), running);
 
     let crashing = json!({ "conditions": [condition("CrashLoop", "True", "CrashLoop", "", 1)?] });

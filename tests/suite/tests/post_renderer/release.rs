@@ -26,9 +26,13 @@ metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-del
 spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: 'tools:1'}]}
 ";
 
-/// The lines that `belay` wrote to Helm's standard error.
+/// The lines that `belay` wrote to Helm's standard error, apart from the command for a rollback.
 pub(crate) fn alerts(ended: &Finished) -> Vec<&str> {
-    ended.stderr.lines().filter(|line| line.starts_with("belay:")).collect()
+    ended
+        .stderr
+        .lines()
+        .filter(|line| line.starts_with("belay:") && !line.contains("to undo this upgrade"))
+        .collect()
 }
 
 /// How Helm applies.

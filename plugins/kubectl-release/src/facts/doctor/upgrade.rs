@@ -282,7 +282,9 @@ impl<'a> Upgrade<'a> {
 
         let is_safe = *remedy == Remedy::KeptByDefault && self.used_belay;
         let finding = if is_safe {
-            let message = format!("the post-renderer keeps {kind} {name} {path} at {shown_live}");
+            let message = format!(
+                "the post-renderer keeps {kind} {name} {path}: chart {shown_chart}, live {shown_live}"
+            );
             self.finding(Check::Fields, Level::Ok, message)
         } else {
             self.finding(Check::Fields, Level::Warning, message)

@@ -111,6 +111,5 @@ impl<'a> HelmReleaseChecker<'a> {
 }
 
 fn unknown_forecast(object: String, error: &Error) -> Finding {
-    let message = format!("forecast for Helm: unknown: {}", error.message);
-    Finding::new(Check::Fields, Level::Warning, object, message)
+    Finding { object, ..Finding::unread(Check::Fields, "forecast for Helm", &error.clone().into()) }
 }

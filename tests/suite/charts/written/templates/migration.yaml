@@ -1,6 +1,6 @@
 apiVersion: batch/v1
 kind: Job
-metadata: {name: migration, annotations: {helm.sh/hook: post-upgrade}}
+metadata: {name: db-migrate-hook, annotations: {helm.sh/hook: post-upgrade}}
 spec:
   template:
     spec:

@@ -36,19 +36,15 @@ async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Res
     browser.click("Approve").await?;
     browser.sees("#plan", &["web from v1.0.0 to v1.1.0"]).await?;
     browser.click("Approve").await?;
-    browser.sees("#result", &["approved"]).await?;
-    browser.click("Back to web").await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
     bed.wait_for_condition("web", "Ready", "Ready").await?;
     browser.sees("#pods", &["1.1.0", "Running"]).await?;
     browser.sees("#owners", &["belay-operator", "app.image"]).await?;
 
     browser.click("Roll back").await?;
-    browser.sees("#plan", &["1.1.0 → 1.0.0"]).await?;
+    browser.sees("#plan", &["replaces 1.1.0 with 1.0.0"]).await?;
     browser.evaluate("document.querySelector('[name=reason]').focus()").await?;
     browser.press(&format!("<b>too slow</b>{ENTER}")).await?;
-    browser.sees("#result", &["rollback.belay.dev/", "created"]).await?;
-    browser.click("Back to web").await?;
     browser.sees("#timeline", &["Rolled back to", "<b>too slow</b>", "approved by"]).await?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
 
