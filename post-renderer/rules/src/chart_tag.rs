@@ -6,8 +6,8 @@
 use belay_api::{Open, Release, gates::Verdict};
 
 use super::{
-    kept::{compare, is_higher, is_same_version, version_of},
-    parse_image,
+    kept::{KeptImage, compare, is_higher, is_same_version, version_of},
+    parse_image, tag_of,
 };
 
 /// What is known about the chart's tag for a followed container.
@@ -51,11 +51,11 @@ impl<'a> TagFacts<'a> {
         let is_behind = is_higher(self.live, self.chart);
         if let Some(release) = self.release_of(self.chart) {
             let mut runs = release.status.iter().flat_map(|status| &status.activations);
-            // A run is superseded without a verdict of its own if the workload had no pods.
+            // A workload without pods leaves a version behind without having judged it.
             return runs.any(|run| match run.verdict.as_ref().and_then(Open::known) {
                 Some(Verdict::Healthy) => true,
-                Some(Verdict::Superseded) => is_behind,
-                _ => false,
+                Some(Verdict::Failed) => false,
+                _ => is_behind,
             });
         }
 
@@ -82,6 +82,29 @@ impl<'a> TagFacts<'a> {
     fn release_of(self, chart: &str) -> Option<&'a Release> {
         let mut releases = self.releases.iter();
         releases.find(|release| images(release).any(|image| is_same_image(chart, image)))
+    }
+}
+
+/// Lets a workload without pods take what is known about a tag from another one that has the same
+/// images, or is in its group.
+pub fn share_between_workloads(kept: &mut [KeptImage]) {
+    let tried: Vec<_> =
+        kept.iter().filter(|image| image.chart_tag != ChartTag::Untried).cloned().collect();
+    for image in kept.iter_mut().filter(|image| image.chart_tag == ChartTag::Untried) {
+        let same = tried.iter().find(|other| {
+            let is_in_group = image.group.is_some()
+                && image.group == other.group
+                && image.namespace == other.namespace;
+            let has_same_images = image.chart == other.chart && image.live == other.live;
+            has_same_images
+                || (is_in_group
+                    && has_same_repository(&image.chart, &image.live)
+                    && tag_of(&image.chart) == tag_of(&other.chart)
+                    && tag_of(&image.live) == tag_of(&other.live))
+        });
+        if let Some(same) = same {
+            image.chart_tag = same.chart_tag;
+        }
     }
 }
 

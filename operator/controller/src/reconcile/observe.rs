@@ -97,7 +97,7 @@ impl Operator {
             .is_some_and(|request| request.answer.is_none());
         match self.namespaces.cached(key.namespace()) {
             _ if awaits_answer => {
-                prefetched.namespace = self.namespaces.read(key.namespace()).await
+                prefetched.namespace = self.namespaces.read(key.namespace()).await;
             }
             Some(cached) => prefetched.namespace = cached,
             None if !is_warming_up && (has_several_releases || snapshot.workload.is_some()) => {

@@ -6,7 +6,6 @@
 use crate::{
     Settings,
     chart::{Chart, ChartWorkload, Runs},
-    chart_tag::ChartTag,
     history::ChartChange,
     kept::KeptImage,
     tag_of,
@@ -45,12 +44,7 @@ impl Chart<'_> {
                 continue;
             };
 
-            // A member without pods shares the verdict of the others.
-            if image.chart_tag != ChartTag::Untried {
-                earlier.is_harmful = false;
-            } else if earlier.image.chart_tag == ChartTag::Untried {
-                earlier.is_harmful |= is_harmful;
-            }
+            earlier.is_harmful |= is_harmful;
             // Another container of the same workload adds nothing to the warning.
             if earlier.image.name != image.name {
                 earlier.others.push(&image.name);
@@ -134,7 +128,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::{chart::tests::workloads, review::skew::Advice};
+    use crate::{chart::tests::workloads, chart_tag::ChartTag, review::skew::Advice};
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]

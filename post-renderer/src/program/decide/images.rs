@@ -2,7 +2,7 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    Followed, ImageDecision, ImageVerdict, LiveState,
+    Followed, ImageDecision, ImageVerdict, LiveState, chart_tag,
     chart_value::ChartValue,
     kept::{self, Following, KeptImage},
     recreated,
@@ -226,6 +226,8 @@ pub(super) fn kept_images(
             }
         }
     }
+
+    chart_tag::share_between_workloads(&mut kept);
 
     // A new member has no earlier image. It counts as changed if the image that it copies does.
     for (index, (workload, container)) in containers.into_iter().enumerate() {

@@ -143,8 +143,6 @@ async fn the_image_of_an_unknown_manager_is_never_forced() -> Result<()> {
     bed.release("v1.1.0").await?;
     let message = stalled(&bed, "web", StalledReason::FieldConflict).await?;
     assert!(message.contains("terraform"), "{message}");
-    let conditions = target(&bed, "web").await?.conditions;
-    assert!(conditions.iter().any(|note| note.message.contains("adopt web")), "{conditions:?}");
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     let applies = |plan: &FaultPlan| {

@@ -122,9 +122,10 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 #[rstest]
 #[case::a_lower_tag(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0", STRICT, "scale:7.4.0"), Silent,
-    Fails("7.3.2", STRICT, "scale:7.4.0"), Warns("--strict refuses"),
-    Upgrade("7.3.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
-    Upgrade("7.3.2", ACCEPT, "scale:7.3.2"), Upgrade("7.3.2", STRICT, "scale:7.3.2"), Silent,
+    Upgrade("7.3.2", STRICT, "scale:7.4.0"), Silent,
+    Fails("7.0.2", STRICT, "scale:7.4.0"), Warns("--strict refuses"),
+    Upgrade("7.0.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
+    Upgrade("7.0.2", ACCEPT, "scale:7.0.2"), Upgrade("7.0.2", STRICT, "scale:7.0.2"), Silent,
 ])]
 #[case::exhaustive_a_change_gets_one_line(IMAGES, &[
     Upgrade("9be01fa", "", "scale:9be01fa"), update!("c3d1e07"),

@@ -117,7 +117,7 @@ fn check_kubectl_apply(target: &TargetInputs<'_>, workload: &DynamicObject) -> O
     // In a pipe, `belay` must be told the cluster.
     let mut cluster = flags.for_helm();
     if cluster.is_empty() {
-        cluster = r#" --kube-context="$(kubectl config current-context)""#.into();
+        cluster = r#" --kube-context="$(kubectl config current-context)""#;
     }
     let fix = format!("pipe your manifests into: belay -n {namespace}{cluster} | {apply}");
     Some(target.finding(Check::Apply, Level::Note, message).with_fix(fix))

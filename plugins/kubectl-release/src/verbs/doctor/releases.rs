@@ -10,7 +10,7 @@ use crate::{
     Cluster, Error,
     error::ErrorClass,
     facts::{
-        doctor::{Check, Finding, Guards, Level, Upgrade},
+        doctor::{Check, Finding, Guards, Upgrade},
         helm::{
             chart::{self, ParsedManifest},
             record,
