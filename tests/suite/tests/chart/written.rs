@@ -26,13 +26,13 @@ enum Step {
 }
 
 /// Draws an order of steps, after the one that teams meet first.
-fn draw(seed: u64) -> Vec<Step> {
+fn draw(seed: u64) -> Result<Vec<Step>> {
     let steps = [vec![Update, Deploy, DeployHotfix], [RollBack, Write, Upgrade].repeat(3)].concat();
     let mut runner =
         TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
-    let drawn =
-        Just(steps).prop_shuffle().new_tree(&mut runner).expect("a shuffle rejects nothing");
-    [vec![Update, Write, Update, Upgrade], drawn.current(), vec![Upgrade, Write, Upgrade]].concat()
+    let drawn = Just(steps).prop_shuffle().new_tree(&mut runner).map_err(anyhow::Error::msg)?;
+    let first = vec![Update, Write, Update, Upgrade];
+    Ok([first, drawn.current(), vec![Upgrade, Write, Upgrade]].concat())
 }
 
 struct Team {
@@ -132,7 +132,7 @@ async fn a_strict_upgrade_accepts_what_values_has_written(
     story.runs("1.0.0").await?;
     let mut team = Team { story, values: NamedTempFile::new()?, versions: Vec::new() };
 
-    let steps = draw(seed);
+    let steps = draw(seed)?;
     for (index, step) in steps.iter().enumerate() {
         team.take(*step, index + 1).await.with_context(|| format!("{:?}", &steps[..=index]))?;
     }

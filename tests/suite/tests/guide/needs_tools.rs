@@ -88,7 +88,7 @@ $ echo 'replicas: 2' > values.yaml
 $ {deploy}
 $ kubectl -n shop get deployment web -o jsonpath='{{..image}} {{.spec.replicas}} {{.metadata.labels.team}}'
 registry.example/web:1.4.2 2 {label}
-$ echo '{{replicas: 3, image: {{tag: 1.2.0}}}}' > values.yaml
+$ echo '{{replicas: 3, image: {{tag: 2.0.0}}}}' > values.yaml
 $ {deploy} >> log 2>&1; test $? = 0; echo failed $?
 failed {}
 $ tr -s ' \\n' ' ' < log | grep -o -m1 'is overridden by the live 1.4.2' | uniq

@@ -196,3 +196,40 @@ where
         tokio::time::sleep(pause).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use belay_registry::RequestKind;
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::a_short_delay(2, 1, Ok(2))]
+    #[case::a_long_delay(60, 1, Err(1))]
+    #[case::again_and_again(6, 9, Err(3))]
+    #[tokio::test(start_paused = true)]
+    async fn a_rate_limit_is_waited_for_only_briefly(
+        #[case] seconds: u64,
+        #[case] refusals: u32,
+        #[case] expected_requests: Result<u32, u32>,
+    ) {
+        let requests = Cell::new(0);
+        let request = || async {
+            if requests.replace(requests.get() + 1) == refusals {
+                return Ok(requests.get());
+            }
+            Err(RegistryError::Throttled {
+                host: "registry.example".to_owned(),
+                kind: RequestKind::Tags,
+                until: Timestamp::now() + Duration::from_secs(seconds),
+                was_sent: true,
+                is_anonymous: true,
+            })
+        };
+
+        assert_eq!(patiently(request).await.map_err(|_| requests.get()), expected_requests);
+    }
+}

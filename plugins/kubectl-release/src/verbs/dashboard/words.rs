@@ -51,7 +51,9 @@ pub(super) fn describe_state(summary: &TargetSummary) -> String {
 
 pub(super) fn describe_progress(reason: Option<ProgressingReason>) -> String {
     match reason {
-        Some(ProgressingReason::Baking) => "the new pods are ready, and must stay up".to_owned(),
+        Some(ProgressingReason::Baking) => {
+            "Belay is watching whether the new pods stay up".to_owned()
+        }
         Some(ProgressingReason::RollingBack) => "Belay is rolling back".to_owned(),
         Some(ProgressingReason::Migrating) => "the migration is running".to_owned(),
         Some(reason) => Explanation::from_reason(reason).clause(),
