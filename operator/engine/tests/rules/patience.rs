@@ -77,6 +77,7 @@ fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict(
     let created = at(case.now - i64::from(deployed_by.is_some()));
     if let Some(manager) = deployed_by {
         case.write(manager, false, &image("1.1.0"));
+        case.hang();
     }
     case.work(5);
 

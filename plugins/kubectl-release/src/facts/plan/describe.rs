@@ -184,7 +184,7 @@ mod tests {
     #[rstest]
     #[case("true", "held (true): nothing moves")]
     #[case("v2.0.0", "held (v2.0.0): nothing moves")]
-    #[case("false", "releases above v2.0.0 up to v2.1.0 are blocked")]
+    #[case("false", "the existing releases above v2.0.0 up to v2.1.0 are blocked")]
     fn next_update_waits_only_for_a_hold_in_force(#[case] hold: &str, #[case] expected: &str) {
         let prefix = AnnotationPrefix::default();
         let workload = from_value(json!({
