@@ -2,6 +2,8 @@
 
 use std::{error::Error, net::SocketAddr, path::PathBuf};
 
+use belay_connect::file::FileError;
+
 /// Options contradict each other, or name files that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
@@ -53,10 +55,7 @@ pub enum ConfigError {
     TwoMirrors { registry: String, first: String, second: String },
 
     #[error("read the certificates of {option} from {path:?}")]
-    Certificates { option: &'static str, path: PathBuf, source: std::io::Error },
-
-    #[error("read the certificates of {option} from {path:?}: expected PEM CERTIFICATE blocks")]
-    NoCertificate { option: &'static str, path: PathBuf },
+    Certificates { option: &'static str, path: PathBuf, source: FileError },
 
     #[error("{option} {text}: {problem}")]
     Subscription { option: &'static str, text: String, problem: String },

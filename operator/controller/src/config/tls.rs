@@ -1,13 +1,13 @@
 //! The checks and the certificates that all of the operator's HTTP clients share.
 
-use std::{fs, net::IpAddr, path::Path};
+use std::{net::IpAddr, path::Path};
 
 use belay_adapters::{
     egress::{self, Proxy},
     registry::HostPolicy,
 };
 use reqwest::Url;
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use rustls::pki_types::CertificateDer;
 
 use super::ConfigError;
 
@@ -41,16 +41,9 @@ pub(super) fn read_certificates(
     file: Option<&Path>,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let Some(path) = file else { return Ok(Vec::new()) };
-    let path = path.to_owned();
-    let pem = match fs::read(&path) {
-        Ok(pem) => pem,
-        Err(source) => return Err(ConfigError::Certificates { option, path, source }),
-    };
-
-    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        // The usual cause is that the wrong key of a Secret was mounted, so the error must not
-        // quote the file.
-        Ok(_) | Err(_) => Err(ConfigError::NoCertificate { option, path }),
-    }
+    belay_connect::file::read_certificates(path).map_err(|source| ConfigError::Certificates {
+        option,
+        path: path.to_owned(),
+        source,
+    })
 }

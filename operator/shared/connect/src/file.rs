@@ -1,4 +1,5 @@
-//! Reads objects from a file as kubectl does: YAML documents or JSON, in UTF-8 or UTF-16.
+//! Reads users' files: objects as kubectl does, in YAML or JSON, and certificates. A file may be
+//! in UTF-8 or UTF-16.
 
 use std::{
     borrow::Cow,
@@ -7,6 +8,7 @@ use std::{
     path::Path,
 };
 
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde_json::Value;
 use serde_saphyr::options::DuplicateKeyPolicy;
 
@@ -44,6 +46,8 @@ pub enum FileError {
     NotAnObject(usize),
     #[error("there is no object in it")]
     Empty,
+    #[error("expected PEM CERTIFICATE blocks")]
+    NoCertificate,
 }
 
 /// Reads a file, up to the size limit.
@@ -52,6 +56,21 @@ pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
     // One byte more than the limit shows whether the file exceeds it.
     let length = File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if length as u64 > MAX_BYTES { Err(FileError::TooLarge) } else { Ok(bytes) }
+}
+
+/// Reads the certificates in a PEM file. There must be at least one.
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    parse_certificates(&read(path)?)
+}
+
+fn parse_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    // The comments between the blocks may be in any encoding.
+    let text = decode_text(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
+    match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+        // The parser's error can quote the file, which may be a private key.
+        Ok(_) | Err(_) => Err(FileError::NoCertificate),
+    }
 }
 
 /// Parses the objects in a file, flattening Lists and arrays.
@@ -191,6 +210,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn certificates_are_found_however_the_file_was_saved() {
+        let pem = "-----BEGIN CERTIFICATE-----\nAQID\n-----END CERTIFICATE-----\n";
+        let windows = format!("\u{feff}{}", pem.replace('\n', "\r\n"));
+        let utf16: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let with_latin1_comment = [b"# Z\xfcrich\n", pem.as_bytes()].concat();
+
+        for bytes in [pem.as_bytes(), windows.as_bytes(), &utf16, &with_latin1_comment] {
+            assert_eq!(parse_certificates(bytes).unwrap(), [CertificateDer::from(vec![1, 2, 3])]);
+        }
+    }
 
     #[rstest]
     #[case::documents("---\nkind: Ä\n---\n---\nkind: B\n", &["Ä", "B"])]

@@ -1,18 +1,14 @@
 //! Command-line flags that override the kubeconfig.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use http::Uri;
 use kube::{
     Config,
     config::{AuthInfo, Cluster},
 };
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
-use crate::{ConfigError, nonempty, redact};
+use crate::{ConfigError, file, nonempty, redact};
 
 /// The flags that Helm and kubectl share, like client-go's `ConfigOverrides`.
 #[derive(Debug, Clone, Default)]
@@ -140,15 +136,9 @@ fn parse_url(purpose: &str, text: &str) -> Result<Uri, ConfigError> {
 
 /// Reads a PEM file, and returns its certificates as DER.
 fn read_certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
-    let failed = |reason: String| ConfigError::Authority { path: path.to_owned(), reason };
-
-    let pem = fs::read(path).map_err(|error| failed(error.to_string()))?;
-    let certificates = CertificateDer::pem_slice_iter(&pem)
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| failed(error.to_string()))?;
-    if certificates.is_empty() {
-        return Err(failed("it holds no certificate".to_owned()));
-    }
-
+    let certificates = file::read_certificates(path).map_err(|error| ConfigError::Authority {
+        path: path.to_owned(),
+        reason: error.to_string(),
+    })?;
     Ok(certificates.iter().map(|certificate| certificate.to_vec()).collect())
 }

@@ -151,5 +151,5 @@ fn an_authority_without_a_certificate_is_an_error() {
     let path = fixture.access.kubeconfig.as_ref().unwrap().value.clone();
     let ca_file = Some(Sourced::new(path, Source::HelmCommandLine));
     let error = resolve(&location(Access { ca_file, ..fixture.access }), None).unwrap_err();
-    assert!(error.to_string().ends_with("it holds no certificate"), "{error}");
+    assert!(error.to_string().ends_with("expected PEM CERTIFICATE blocks"), "{error}");
 }

@@ -1,12 +1,11 @@
 //! The options of `outdated`, and the registry client that they describe.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use belay_api::shell::quote;
-use belay_connect::{Environment, error_chain};
+use belay_connect::{Environment, error_chain, file};
 use belay_registry::{AllowedHost, HostPolicy, Registry, RegistrySettings, support::egress::Proxy};
 use clap::Args;
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use crate::{Error, cli::output::OutputArgs};
 
@@ -37,6 +36,9 @@ pub struct OutdatedArgs {
     /// CA certificates (PEM) to trust for registries, in addition to the system's
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
+    /// Do not print headers
+    #[arg(long)]
+    pub no_headers: bool,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -54,7 +56,9 @@ impl OutdatedArgs {
             settings.hosts = settings.hosts.closed(Vec::new());
         }
         if let Some(path) = &self.registry_ca_file {
-            settings.ca = read_certificates(path)?;
+            settings.ca = file::read_certificates(path).map_err(|error| {
+                Error::other(format!("read --registry-ca-file {}: {error}", path.display()))
+            })?;
         }
         Registry::new(settings).map_err(|error| {
             Error::other(format!("prepare to ask the registries: {}", error_chain(&error)))
@@ -86,14 +90,4 @@ fn proxy(environment: &Environment) -> Result<Option<Proxy>, Error> {
     // A login is a part of the URL.
     let login = None;
     Ok(Some(Proxy::new(&url, variable("NO_PROXY").cloned().as_slice(), login)))
-}
-
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let attempt = format!("read --registry-ca-file {}", path.display());
-    let pem = belay_connect::file::read(path)
-        .map_err(|error| Error::other(format!("{attempt}: {error}")))?;
-    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        _ => Err(Error::other(format!("{attempt}: it has no certificate in PEM format"))),
-    }
 }

@@ -104,7 +104,7 @@ pub(super) fn table(rows: &[Row<'_>], args: &OutdatedArgs) -> Table {
     let or_dash = |text: Option<String>| Line::from(text.unwrap_or_else(|| "-".to_owned()));
 
     let columns: Vec<_> = COLUMNS.into_iter().filter(|column| is_shown(column)).collect();
-    let mut table = Table::new(&columns);
+    let mut table = Table::new(&columns).with_headers(!args.no_headers);
     for row in rows {
         let repository = row.repository();
         let short_name = repository.rsplit('/').next().unwrap_or(repository);
