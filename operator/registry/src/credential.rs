@@ -6,6 +6,9 @@ use oci_client::secrets::RegistryAuth;
 use secrecy::{ExposeSecret as _, SecretString};
 use sha2::{Digest as _, Sha256};
 
+/// This user name tells Azure's registries that the password is a refresh token.
+pub const REFRESH_TOKEN_USER: &str = "00000000-0000-0000-0000-000000000000";
+
 /// A user name and password for a registry, and the name of the Secret that holds them.
 #[derive(Clone)]
 pub struct PullCredential {

@@ -46,7 +46,7 @@ pub use self::{
     access::Access,
     client::{Registry, RegistrySettings},
     content::Content,
-    credential::PullCredential,
+    credential::{PullCredential, REFRESH_TOKEN_USER},
     credential_order::{CredentialResult, WorkloadCredentials},
     error::{OperatorCredentialError, RegistryError, RequestKind, ResponseProblem},
     head::{ImageCheck, ImagePresence},

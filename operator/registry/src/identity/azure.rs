@@ -10,11 +10,9 @@ use super::{
     client::{TokenClient, no_token, with_form},
     error::TokenError,
 };
-use crate::{Registry, RequestKind};
+use crate::{REFRESH_TOKEN_USER, Registry, RequestKind};
 
 const ENTRA: &str = "Microsoft Entra ID";
-/// This user name tells the registry that the password is a refresh token.
-const REFRESH_TOKEN_USER: &str = "00000000-0000-0000-0000-000000000000";
 
 /// Whether `host` is an Azure Container Registry.
 pub(super) fn is_registry(host: &str) -> bool {

@@ -1,9 +1,12 @@
 //! Reads the logins that `docker login` has stored, in its file or with a credential helper.
 
-use std::{collections::BTreeMap, path::PathBuf, process::Stdio, time::Duration};
+use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf, process::Stdio, time::Duration};
 
-use belay_connect::{Environment, file};
-use belay_registry::{Image, Keyring, PullCredential, PullSecret};
+use belay_connect::{
+    Environment,
+    file::{self, FileError},
+};
+use belay_registry::{Image, Keyring, PullCredential, PullSecret, REFRESH_TOKEN_USER};
 use serde::Deserialize;
 use tokio::{io::AsyncWriteExt as _, process::Command};
 
@@ -11,8 +14,6 @@ use tokio::{io::AsyncWriteExt as _, process::Command};
 const SOURCE: &str = "Docker's configuration";
 /// The name under which Docker stores the login for Docker Hub.
 const DOCKER_HUB: &str = "https://index.docker.io/v1/";
-/// With this user name, Azure's registries take an identity token as the password.
-const TOKEN_USER: &str = "00000000-0000-0000-0000-000000000000";
 /// A helper may wait for a person to unlock a keychain.
 const HELPER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -57,14 +58,18 @@ impl DockerConfig {
             |name| environment.get(name).filter(|text| !text.is_empty()).map(PathBuf::from);
         let home = folder("HOME").or_else(|| folder("USERPROFILE"));
         let folder = folder("DOCKER_CONFIG").or(home.map(|home| home.join(".docker")));
-        let Some(path) =
-            folder.map(|folder| folder.join("config.json")).filter(|path| path.exists())
-        else {
+        let Some(path) = folder.map(|folder| folder.join("config.json")) else {
             return Ok(Self::default());
         };
 
         let failure = |why: String| DockerError::File { path: path.clone(), why };
-        let bytes = file::read(&path).map_err(|error| failure(error.to_string()))?;
+        let bytes = match file::read(&path) {
+            Ok(bytes) => bytes,
+            Err(FileError::Io(error)) if error.kind() == ErrorKind::NotFound => {
+                return Ok(Self::default());
+            }
+            Err(error) => return Err(failure(error.to_string())),
+        };
         let text = String::from_utf8_lossy(&bytes);
         let text = text.trim_start_matches('\u{feff}').trim_end();
         if text.is_empty() {
@@ -82,7 +87,7 @@ impl DockerConfig {
     pub(super) fn stored(&self, image: &Image) -> Vec<PullCredential> {
         match self.auths.get(image.registry()).and_then(|auth| auth.identitytoken.as_deref()) {
             Some(token) if !token.is_empty() => {
-                vec![PullCredential::new(SOURCE, TOKEN_USER, token)]
+                vec![PullCredential::new(SOURCE, REFRESH_TOKEN_USER, token)]
             }
             _ => self.keyring.lookup(image),
         }
@@ -117,7 +122,7 @@ impl DockerConfig {
         if secret.is_empty() {
             return Ok(None);
         }
-        let username = if username == "<token>" { TOKEN_USER } else { &username };
+        let username = if username == "<token>" { REFRESH_TOKEN_USER } else { &username };
         Ok(Some(PullCredential::new(SOURCE, username, secret)))
     }
 

@@ -118,8 +118,8 @@ fn print_obstacles(obstacles: &Obstacles, out: &mut Console) -> Result<(), Error
     for host in &obstacles.refused_hosts {
         let port = if host.contains(':') { "" } else { ":443" };
         out.print_note(format!(
-            "hint: if you trust that host, add --allow-host={}. Put http:// before a host that has no TLS",
-            quote(&format!("{host}{port}"))
+            "hint: if you trust that host, add --allow-host={}. If it has no TLS, add --allow-host={} instead",
+            quote(&format!("{host}{port}")), quote(&format!("http://{host}"))
         ))?;
     }
     Ok(())
