@@ -94,7 +94,7 @@ impl Operator {
             .and_then(|workload| {
                 DeployRequest::from_workload(&workload.facts, &self.settings.prefix)
             })
-            .is_some_and(|request| request.answer.is_none());
+            .is_some_and(|request| request.awaits_answer(self.clock.now()));
         match self.namespaces.cached(key.namespace()) {
             _ if awaits_answer => {
                 prefetched.namespace = self.namespaces.read(key.namespace()).await;

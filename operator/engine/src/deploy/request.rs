@@ -135,6 +135,12 @@ impl DeployRequest {
         }
     }
 
+    /// Whether the operator may still answer it. In a group it may do so after this copy has
+    /// expired, for as long as the acceptance of another member lasts.
+    pub fn awaits_answer(&self, now: Timestamp) -> bool {
+        self.answer.is_none() && now < time::after_signed(self.expires(), TIME_TO_BEGIN)
+    }
+
     /// When it expires, unless the operator has answered it or begun its update by then.
     pub(crate) fn expires(&self) -> Timestamp {
         match self.acceptance() {
