@@ -7,7 +7,12 @@ use std::{env, fs, path::Path};
 
 use crate::{
     helm::{Command, Invocation, Parent},
-    program::{Context, process::error::RunError, read::observe},
+    program::{
+        Context,
+        check::describe_deletion_of_all,
+        process::error::RunError,
+        read::{Revisions, Run, observe},
+    },
     report::Report,
     scan::Manifest,
 };
@@ -24,9 +29,13 @@ pub(super) fn output_for<'i>(
     // Helm 4 runs a post-renderer as a plugin, and so sets `HELM_PLUGIN_NAME`.
     let is_helm_4 = context.environment.plugin_name.is_some();
     if !may_delete(context, manifest, report)? {
-        // The comment makes Helm 4 accept the output. Behind a script the output stays empty, so
-        // that Helm 4 still rejects it if a step of that script has failed.
-        return Ok(if is_helm_4 && is_fed_by_helm(context) { NO_DOCUMENT } else { manifest.input });
+        // Behind a script the output stays empty, so that Helm 4 still rejects it if a step of that
+        // script has failed.
+        if !is_helm_4 || !is_fed_by_helm(context) {
+            return Ok(manifest.input);
+        }
+        check_way_back(context, manifest, report);
+        return Ok(NO_DOCUMENT);
     }
 
     // Helm 4 rejects empty output by itself, but Helm 3 accepts it. And Helm 3 has the plugin's
@@ -36,6 +45,20 @@ pub(super) fn output_for<'i>(
     }
     report.warn([RunError::EmptyInput.to_string()]);
     Ok(manifest.input)
+}
+
+/// Says so if Helm could not roll this upgrade back. A chart that renders nothing is meant to
+/// delete everything, so neither that nor a cluster that cannot be read stops the upgrade.
+fn check_way_back(context: &Context, manifest: &Manifest<'_>, report: &mut Report) {
+    let is_upgrade = context.parent.helm().is_some_and(|helm| helm.command == Command::Upgrade);
+    if !is_upgrade || context.cli.offline {
+        return;
+    }
+    let Ok((reader, observed)) = observe(context, manifest, &[], report) else { return };
+
+    let revisions = Revisions::parse(context, &observed);
+    let run = Run::new(context, manifest, &observed, &revisions);
+    report.hint(describe_deletion_of_all(&run, &reader));
 }
 
 fn may_be_helm_3(helm: &Invocation) -> bool {

@@ -7,7 +7,7 @@ mod review;
 mod rollback;
 mod validate;
 
-pub(super) use self::validate::give_up_invalid_values;
+pub(super) use self::{rollback::describe_deletion_of_all, validate::give_up_invalid_values};
 use crate::{
     program::{
         decide::Decisions,

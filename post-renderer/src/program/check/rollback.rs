@@ -299,6 +299,25 @@ impl RollbackCheck<'_> {
     }
 }
 
+/// Says why a rollback would fail after an upgrade to a chart that renders nothing, if it would.
+pub(crate) fn describe_deletion_of_all(run: &Run<'_>, reader: &Reader) -> Option<String> {
+    let objects = run.revisions.history.as_ref().ok()?.current_objects();
+    let mut stripped = objects.filter(|object| {
+        object.record().has_been_deployed() && !rollback::stripped_fields(*object).is_empty()
+    });
+
+    stripped.find_map(|previous| {
+        let reference = ObjectRef::from_object(previous.object(), &run.observed.namespace);
+        let read = reader.read_objects(run.observed, &[reference]).pop()?;
+        let live = read.as_ref().map(|live| live.as_ref().map(|live| &live.value));
+        let upgrade = Upgrade { previous, live, next: None, rolls_back_client_side: false };
+
+        let danger = upgrade.find_danger(&run.settings)?;
+        let advice = rollback::how_to_go_back(previous.record(), &[], &run.settings);
+        Some(format!("{}; {advice}", danger.sentence))
+    })
+}
+
 /// Parses the objects in `belay`'s output that may be one of `wanted`.
 fn objects_in_output(output: &[u8], wanted: &[ObjectRef<'_>]) -> Vec<Object> {
     let finders: Vec<_> =

@@ -89,13 +89,15 @@ impl Reader {
             cluster.list(kind, &target.namespace, Some(&selector)).await
         };
         let Some((first, others)) = targets.split_first() else { return Vec::new() };
-        let mut lists = vec![runtime.block_on(list(first))];
+        let first_list = runtime.block_on(list(first));
         // After a failure, the other lists would most likely fail too, and Helm would wait for
         // each.
-        match lists[0].clone() {
-            Ok(_) => lists.extend(runtime.block_on(concurrently(others.iter().map(&list)))),
-            failure => lists.resize(targets.len(), failure),
+        if first_list.is_err() {
+            return vec![first_list; targets.len()];
         }
+
+        let mut lists = vec![first_list];
+        lists.extend(runtime.block_on(concurrently(others.iter().map(&list))));
         lists
     }
 

@@ -164,8 +164,13 @@ data:
 ])]
 #[case::exhaustive_a_chart_without_its_workload_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    Fails("gone", DEFAULT, "kiosk/2/kiosk:1.6.0"), Warns("upgrade once without the post-renderer"),
     Upgrade("gone elsewhere", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
+])]
+#[case::an_empty_chart_breaks_the_way_back(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Upgrade("gone", "--post-renderer belay --post-renderer-args=--strict", "//"),
+    Server(&[Warns("this upgrade deletes the object")]), Client(&[Silent]),
+    Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
 ])]
 #[case::exhaustive_a_replacement_says_what_it_costs(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
