@@ -77,10 +77,11 @@ pub(crate) async fn play(node: &RealNode, operator: &str) -> Result<()> {
     let crashing = images.with_roles(REPOSITORY, "main", "web").await?;
     node.distribution.delete_untagged(run).await?;
     shows("status", "no new pod can start").await?;
-    let message =
-        r#"get releasetarget/web -o=jsonpath={.status.conditions[?(@.type=="Stalled")].message}"#;
-    let message = get(message).await?;
-    let (_, words) = message.split_once("kubectl release approve web ").context("no advice")?;
+    let next = r#"{.status.conditions[?(@.type=="NextCommand")].message}"#;
+    let command = get(&format!("get releasetarget/web -o=jsonpath={next}")).await?;
+    let words = command
+        .strip_prefix("kubectl release approve web ")
+        .with_context(|| format!("the next command is {command:?}"))?;
     let words = words.replace(&format!("-n {shop} "), "");
     let (code, shown) = plugin(&format!("approve {words} --yes")).await?;
     ensure!(code == Some(0), "{shown}");

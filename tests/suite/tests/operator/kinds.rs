@@ -108,9 +108,11 @@ mod exhaustive {
         let bed = Bed::new("stuck").await?;
         let mut operator = follow(&bed, &db(&bed), false).await?;
         bed.release(BROKEN).await?;
-        let message = stalled(&bed, DB, "StuckPod").await?;
+        stalled(&bed, DB, "StuckPod").await?;
+        let next = r#"-o=jsonpath={.status.conditions[?(@.type=="NextCommand")].message}"#;
+        let next = kubectl(&bed, &["get", "releasetarget", DB, next]).await?;
         let command = format!("delete pod db-1 -n {}", bed.namespace);
-        ensure!(message.ends_with(&format!("kubectl {command}")), "{message}");
+        assert_eq!(next, format!("kubectl {command}"));
         assert_eq!(image(&bed, "sts/db").await?, bed.image("1.0.0"));
         if restarts {
             operator.kill().await;

@@ -22,7 +22,8 @@ pub(super) fn find_problem(
     operator: Option<OperatorDeployment<'_>>,
 ) -> Option<SetupProblem> {
     let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator);
-    if note_message(status, Note::PullSecretsForbidden).is_some() {
+    // The role is named after the operator, so the status must say which one that is.
+    if note_message(status, Note::PullSecretsForbidden).is_some() && status.instance.is_some() {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
         return Some(SetupProblem::certain(message, vec![command]));
     }

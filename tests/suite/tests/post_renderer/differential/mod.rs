@@ -3,7 +3,8 @@
 //! A history is what happens to one object. Several share a release, and so its upgrades, failures
 //! and rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must
 //! have been announced on Helm's standard error. The only excuse is a value that `belay` promises
-//! to keep, in a field that the chart has not changed, or an autoscaler's count.
+//! to keep: an autoscaler's count, an image whose tag in the chart only rises towards it, or a
+//! field that the chart has not changed.
 //!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
 //! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
@@ -513,8 +514,12 @@ impl Comparison {
             let is_controllers = writer == Some(Writer::Controller);
             let is_unchanged =
                 chart == earlier && matches!(writer, Some(Writer::Controller | Writer::Restorer));
+            let is_catching_up = Kind::VERSIONED.contains(&kind)
+                && earlier.is_some()
+                && earlier < chart
+                && chart < was;
             let (may_keep, must_keep) = match kind {
-                _ if kind.is_followed() => (chart == earlier, is_controllers),
+                _ if kind.is_followed() => (chart == earlier || is_catching_up, is_controllers),
                 Kind::Job | Kind::CronJob => (chart == earlier, false),
                 Kind::Unfollowed => (false, false),
                 Kind::Count if is_scaled => {
