@@ -7,6 +7,7 @@ use belay_engine::{
     Timestamp,
     approval::Approved,
     block::Block,
+    deploy::{Chosen, DeployRequest},
     digests::Digests,
     history::Cause,
     hold::HoldRecord,
@@ -106,6 +107,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::digests(sample!("2d0a3fd"))]
 #[case::held(sample!("0824d14"))]
 #[case::comparison(sample!("528336a"))]
+#[case::deploy(sample!("5fa56b3"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -121,7 +123,9 @@ fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
             let read = match name.parse().unwrap() {
                 AnnotationKey::Approved => through::<Approved>,
                 AnnotationKey::Blocked => through::<Block>,
+                AnnotationKey::Chosen => through::<Chosen>,
                 AnnotationKey::Comparison => through::<Comparison>,
+                AnnotationKey::Deploy => through::<DeployRequest>,
                 AnnotationKey::Digests => through::<Digests>,
                 AnnotationKey::HeldBy => through::<HoldRecord>,
                 AnnotationKey::HoldLog => through::<Vec<LoggedHold>>,
@@ -191,6 +195,16 @@ fn a_saved_hold_is_put_back_on_a_replaced_workload(#[case] sample: Sample) {
     for key in ["belay.dev/hold", "belay.dev/held-by"] {
         assert_eq!(case.workload().annotations.get(key), Some(&before[key]));
     }
+}
+
+#[test]
+fn a_chosen_version_stays_held_and_its_request_is_not_repeated() {
+    let mut case = sample!("5fa56b3").case("web");
+    let hold = case.status().hold.clone().unwrap();
+
+    assert_eq!(case.work(HOUR), []);
+
+    assert_eq!(case.status().hold, Some(hold));
 }
 
 #[test]
