@@ -1,6 +1,10 @@
 //! GitHub Apps and their installations.
 
-use std::fmt;
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Mutex, PoisonError},
+};
 
 use jiff::Timestamp;
 use rcgen::{KeyPair, PKCS_RSA_SHA256, RsaKeySize};
@@ -65,9 +69,19 @@ impl fmt::Debug for PrivateKey {
     }
 }
 
-/// Generates a key pair: the private key as PEM, and the public key as PKCS#1 DER.
+/// Returns an App's private key as PEM, and its public key as PKCS#1 DER.
+///
+/// Generating a key is slow, so the mocks of one process give Apps with the same slug the same key.
 pub(crate) fn key_pair(slug: &str) -> Result<(PrivateKey, Vec<u8>), GitHubError> {
-    let pair = KeyPair::generate_rsa_for(&PKCS_RSA_SHA256, RsaKeySize::_2048)
-        .map_err(|source| GitHubError::Key { slug: slug.to_owned(), source })?;
+    static PAIRS: Mutex<BTreeMap<String, KeyPair>> = Mutex::new(BTreeMap::new());
+
+    let mut pairs = PAIRS.lock().unwrap_or_else(PoisonError::into_inner);
+    if !pairs.contains_key(slug) {
+        let pair = KeyPair::generate_rsa_for(&PKCS_RSA_SHA256, RsaKeySize::_2048)
+            .map_err(|source| GitHubError::Key { slug: slug.to_owned(), source })?;
+        pairs.insert(slug.to_owned(), pair);
+    }
+
+    let pair = &pairs[slug];
     Ok((PrivateKey(pair.serialize_pem()), pair.public_key_raw().to_vec()))
 }

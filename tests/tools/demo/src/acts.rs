@@ -50,7 +50,7 @@ pub(super) const ACTS: [Act; 11] = [
 async fn install(stage: &Stage) -> Result<String> {
     tell::say(
         "The chart has a Deployment, annotated with the repository that it follows. To keep the demo short \
-         it also sets belay.dev/bake=2s, belay.dev/fail-fast=true and belay.dev/deadline=60s.",
+         it also sets belay.dev/bake=1s, belay.dev/fail-fast=true and belay.dev/deadline=60s.",
     );
     if stage.with_keda {
         tell::say("It has a ScaledObject too: KEDA owns the number of replicas.");

@@ -97,7 +97,7 @@ impl Stage {
              values below differ from the defaults.",
         );
         tell::say(
-            "Two waits are shortened for the demo. A crashing pod fails its release after 5 seconds \
+            "Two waits are shortened for the demo. A crashing pod fails its release after 2 seconds \
              instead of 30, and a reverted image is repaired after 10 seconds instead of 60.",
         );
 
@@ -108,7 +108,7 @@ impl Stage {
             "revertWindow": "0s",
             "pollInterval": poll,
             // Two other acts fill the time until the repair, and `why` must run before it.
-            "env": { "BELAY_DEMO_FAIL_AFTER": "5s", "BELAY_DEMO_REPAIR_AFTER": "10s" },
+            "env": { "BELAY_DEMO_FAIL_AFTER": "2s", "BELAY_DEMO_REPAIR_AFTER": "10s" },
             "allowHosts": [format!("http://{}", registry.host())],
         });
         let rollouts = if options.rollouts {

@@ -202,7 +202,7 @@ fn ten_megabytes_of_text_are_refused() {
 
 /// A 10 MB entry, passed as typed entries or as a value, where the JSON size limit does not apply.
 #[rstest]
-#[case::of_fields((0..1_200_000).map(|index| format!("f:{index}")), "the object has more than 200000 path elements")]
+#[case::of_fields((0..210_000).map(|index| format!("f:{index:046}")), "the object has more than 200000 path elements")]
 #[case::in_one_key([format!("f:{}", "x".repeat(10_000_000))], "a key of 10000002 bytes, over the limit of 65536")]
 fn ten_megabytes_are_undecodable(
     #[case] keys: impl IntoIterator<Item = String>,

@@ -12,7 +12,7 @@ metadata:
     {{- if .Values.keda }}
     belay.dev/scaledobject: {{ .Release.Name }}
     {{- end }}
-    belay.dev/bake: 2s
+    belay.dev/bake: 1s
     belay.dev/fail-fast: "true"
     belay.dev/deadline: 60s
 spec:
