@@ -95,7 +95,16 @@ pub fn annotations_page() -> String {
     write_annotations(&mut page, Usage::OnRelease, "On a Release");
     write_annotations(&mut page, Usage::OnApplication, "On an Argo CD Application");
     write_annotations(&mut page, Usage::OnNamespace, "On a Namespace");
-    write_annotations(&mut page, Usage::WrittenByBelay, "Written by Belay");
+
+    page.push_str(
+        "\n## Written by Belay\n\n\
+         Belay keeps its own records in these annotations. \
+         [The code](../../operator/shared/api/src/annotations/key.rs) describes each.\n\n\
+         | annotation |\n| --- |\n",
+    );
+    for key in AnnotationKey::with_usage(Usage::WrittenByBelay) {
+        write_line(&mut page, format_args!("| `{DEFAULT_PREFIX}/{key}` |"));
+    }
     page
 }
 

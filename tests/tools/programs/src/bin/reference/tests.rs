@@ -2,13 +2,13 @@
 
 use super::*;
 
-/// The rows of all tables. Each must have this number of bars.
-fn rows(page: &str, bars: usize) -> Vec<&str> {
-    let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| `")).collect();
-    for row in &rows {
-        assert_eq!(row.replace("\\|", "").matches('|').count(), bars, "{row}");
+/// The rows of all tables. Each must have as many cells as the head of its table.
+fn rows(page: &str) -> Vec<&str> {
+    for table in page.split("\n\n").filter(|block| block.starts_with('|')) {
+        let widths = table.lines().map(|row| row.replace("\\|", "").matches('|').count());
+        assert_eq!(widths.clone().min(), widths.max(), "{table}");
     }
-    rows
+    page.lines().filter(|line| line.starts_with("| `")).collect()
 }
 
 #[test]
@@ -16,7 +16,7 @@ fn every_option_of_the_post_renderer_has_its_row() {
     let page = post_renderer().unwrap();
     let options = belay_post_renderer::program::cli::Cli::command().get_arguments().count();
     // clap adds `--help` and `--version` when the command is built.
-    assert_eq!(rows(&page, 5).len(), options + 2);
+    assert_eq!(rows(&page).len(), options + 2);
     let mode = "| `--mode auto\\|preserve\\|strip` | `BELAY_MODE` | `auto` | ";
     assert!(page.contains(mode), "{page}");
 }
@@ -24,7 +24,7 @@ fn every_option_of_the_post_renderer_has_its_row() {
 #[test]
 fn every_option_of_the_operator_has_its_row_but_annotations() {
     let page = operator().unwrap();
-    let rows = rows(&page, 5);
+    let rows = rows(&page);
     for row in [
         "| `--scope cluster\\|namespace` | `BELAY_SCOPE` | `cluster` | ",
         "| `--check-platforms true\\|false` | `BELAY_CHECK_PLATFORMS` | `true` | ",
@@ -41,7 +41,7 @@ fn every_option_of_the_operator_has_its_row_but_annotations() {
 #[test]
 fn every_metric_has_its_row() {
     let page = metrics::page().unwrap();
-    assert_eq!(rows(&page, 5).len(), belay_operator::metrics::ALL.len());
+    assert_eq!(rows(&page).len(), belay_operator::metrics::ALL.len());
     let row = "| `belay_rollback_terminal_total` | counter | `status`, `namespace`, `driver`, \
                `initiator_type` | ";
     assert!(page.contains(row), "{page}");
@@ -50,14 +50,14 @@ fn every_metric_has_its_row() {
 #[test]
 fn every_verb_and_option_of_the_plugin_is_on_its_page_once() {
     let page = plugin::page().unwrap();
-    let rows = rows(&page, 5);
+    let rows = rows(&page);
     for row in [
-        "| `-n`, `--namespace NAME` | – | – | ",
-        "| `--request-timeout DURATION` | – | `10s` | ",
-        "| `--until ready\\|held\\|rolled-out` | – | – | ",
-        "| `--wait[=DURATION]` | – | – | ",
-        "| `--to RELEASE\\|TAG\\|-N` | – | – | ",
-        "| `-o`, `--output FORMAT` | – | – | ",
+        "| `-n`, `--namespace NAME` | – | ",
+        "| `--request-timeout DURATION` | `10s` | ",
+        "| `--until ready\\|held\\|rolled-out` | Watch until",
+        "| `--wait[=DURATION]` | – | ",
+        "| `--to RELEASE\\|TAG\\|-N` | – | ",
+        "| `-o`, `--output FORMAT` | – | ",
     ] {
         assert!(rows.iter().any(|actual| actual.starts_with(row)), "{row} is not in {page}");
     }
@@ -74,7 +74,7 @@ fn every_verb_and_option_of_the_plugin_is_on_its_page_once() {
 fn every_check_of_doctor_has_its_row() {
     let page = plugin::checks().unwrap();
     let checks = kubectl_release::facts::doctor::Check::ALL.len();
-    assert_eq!(rows(&page, 3).len(), checks);
+    assert_eq!(rows(&page).len(), checks);
     assert!(page.contains("| `RL001` | The CRDs are installed"), "{page}");
 }
 
@@ -82,7 +82,7 @@ fn every_check_of_doctor_has_its_row() {
 fn every_exit_code_has_its_row_and_stands_in_the_help() {
     let page = exits::page().unwrap();
     let all: usize = exits::programs().iter().map(|(_, _, codes)| codes.len()).sum();
-    assert_eq!(rows(&page, 3).len(), all);
+    assert_eq!(rows(&page).len(), all);
     // One sentence of the help names the codes of these two.
     let help =
         [belay_post_renderer::program::cli::Cli::command(), belay_operator::cli::Cli::command()];
