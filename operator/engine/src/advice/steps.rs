@@ -87,6 +87,11 @@ impl Adviser<'_> {
         next.retain(|step| !self.lifts_a_block(step));
         let mut retry = self.retry(was_retry_proposed);
 
+        // The running image is gone and the next one is blocked, so only a new one lets pods start.
+        if was_retry_proposed && self.stall() == Some(StalledReason::Withdrawn) {
+            next.insert(0, PUBLISH.into());
+        }
+
         if let Some(steps) = self.steps_without_publishing(&next, &mut retry) {
             next.retain(|step| !step.asks_to_publish());
             next.splice(..0, steps);

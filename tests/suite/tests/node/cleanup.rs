@@ -86,7 +86,7 @@ pub(crate) async fn play(node: &RealNode, operator: &str) -> Result<()> {
     let (code, shown) = plugin(&format!("approve {words} --yes")).await?;
     ensure!(code == Some(0), "{shown}");
     ends_with(&crashing, 3).await?;
-    shows("status", "push a corrected image").await?;
+    shows("status", "publish a release that corrects the cause").await?;
     ensure!(serving().await? == pods, "the pods of the dropped digest are gone");
 
     get("annotate deployment/web belay.dev/approval-").await?;

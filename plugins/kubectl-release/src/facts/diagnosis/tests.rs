@@ -280,7 +280,7 @@ const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
 )]
 #[case::if_the_operator_offers_it(
     stalled(StalledReason::Withdrawn).note(Note::NextCommand, "kubectl release resume cart -n shop --allow v0.5.0"),
-    "kubectl release why cart",
+    "publish a release that corrects the cause",
 )]
 #[case::while_pods_serve(failed().ran("v0.5.0", "Healthy"), "no Release is left")]
 #[case::if_it_never_worked(failed().without_pods().ran("v0.5.0", "Failed"), "no Release is left")]
