@@ -98,7 +98,7 @@ impl Stage {
         );
         tell::say(
             "Two waits are shortened for the demo. A crashing pod fails its release after 2 seconds \
-             instead of 30, and a reverted image is repaired after 10 seconds instead of 60.",
+             instead of 30, and a reverted image is repaired after 8 seconds instead of 60.",
         );
 
         let poll = if options.fast { "1s" } else { "2s" };
@@ -108,7 +108,7 @@ impl Stage {
             "revertWindow": "0s",
             "pollInterval": poll,
             // Two other acts fill the time until the repair, and `why` must run before it.
-            "env": { "BELAY_DEMO_FAIL_AFTER": "2s", "BELAY_DEMO_REPAIR_AFTER": "10s" },
+            "env": { "BELAY_DEMO_FAIL_AFTER": "2s", "BELAY_DEMO_REPAIR_AFTER": "8s" },
             "allowHosts": [format!("http://{}", registry.host())],
         });
         let rollouts = if options.rollouts {

@@ -28,6 +28,10 @@ use crate::{
 const ALONE: [&str; 3] =
     ["tests/suite:post_renderer", "tests/suite:crashes", "tests/tools/programs:kills"];
 
+/// The crates whose tests start first, because a core would be idle if they started last. Those of
+/// the engine take longest, and the others wait for timeouts.
+const SLOW: [&str; 3] = ["operator/engine", "operator/adapters", "operator/registry"];
+
 /// Seconds that each fuzz target gets at least.
 const FUZZ_SECONDS: &str = "20";
 
@@ -135,8 +139,7 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
     }
 
     jobs.retain(|job| selection.groups().contains(&job.group));
-    // The engine's tests take longest, and one core would be idle if they started last.
-    jobs.sort_by_key(|job| (job.group, job.name.starts_with("operator/engine")));
+    jobs.sort_by_key(|job| (job.group, SLOW.map(|folder| job.name.starts_with(folder))));
     Ok(jobs)
 }
 
