@@ -220,6 +220,7 @@ fn a_blocked_push_is_not_advised_when_the_running_digest_is_gone() {
     assert!(case.message("NextCommand").contains(" --allow "), "{:?}", case.status());
     assert!(events.iter().all(|event| !event.next.contains("--allow")), "{events:?}");
     let stall = events.iter().find(|event| event.kind == EventKind::Stalled).unwrap();
+    assert_eq!(stall.advice.as_deref(), Some("publish a release that corrects the cause"));
     assert_eq!(stall.next, "kubectl release why web -n shop");
 }
 

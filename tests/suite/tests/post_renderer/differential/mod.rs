@@ -457,6 +457,16 @@ impl Comparison {
         self.note_deployed(server_side).await
     }
 
+    /// Whether the chart raises a workload's version, but not as far as the live one.
+    fn is_catching_up(&self, workload: &str, live: &Objects) -> bool {
+        let version_in = |objects: &Objects| match objects.get(workload)? {
+            (kind, version) if Kind::VERSIONED.contains(kind) => *version,
+            _ => None,
+        };
+        let [earlier, chart, live] = [&self.deployed.chart, &self.chart, live].map(version_in);
+        earlier.is_some() && earlier < chart && chart < live
+    }
+
     /// Fails if an object differs between the two releases without a warning or a promise of
     /// `belay` that explains it.
     async fn compare(
@@ -514,13 +524,11 @@ impl Comparison {
             let is_controllers = writer == Some(Writer::Controller);
             let is_unchanged =
                 chart == earlier && matches!(writer, Some(Writer::Controller | Writer::Restorer));
-            let is_catching_up = Kind::VERSIONED.contains(&kind)
-                && earlier.is_some()
-                && earlier < chart
-                && chart < was;
+            let workload = name.split_inclusive('x').next().unwrap_or(name);
+            let is_catching_up = self.is_catching_up(workload, &before.1);
             let (may_keep, must_keep) = match kind {
                 _ if kind.is_followed() => (chart == earlier || is_catching_up, is_controllers),
-                Kind::Job | Kind::CronJob => (chart == earlier, false),
+                Kind::Job | Kind::CronJob => (chart == earlier || is_catching_up, false),
                 Kind::Unfollowed => (false, false),
                 Kind::Count if is_scaled => {
                     (![chart, was].contains(&Some(Some(0))), runs && is_controllers)
@@ -529,7 +537,6 @@ impl Comparison {
                 _ => (is_unchanged, is_unchanged && is_controllers),
             };
 
-            let workload = name.split_inclusive('x').next().unwrap_or(name);
             let workload_value = before.1.get(workload).map(|object| object.1);
             let is_rendered = chart.is_some() && was.is_some();
             let is_without_belay = run == Run::Rollback || self.belay.flags.is_empty();
