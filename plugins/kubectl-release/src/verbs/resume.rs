@@ -305,8 +305,17 @@ async fn await_reset(
 }
 
 /// Whether a Release's block records that the operator has already acted on `allow: tag`.
-pub(super) fn has_used_allow(release: &ObjectMeta, prefix: &AnnotationPrefix, tag: &str) -> bool {
-    let Some(text) = annotation(release, prefix, AnnotationKey::Blocked) else { return false };
-    let Ok(block) = Block::parse(text) else { return false };
-    block.allowed.is_some_and(|used| used.value == tag)
+fn has_used_allow(release: &ObjectMeta, prefix: &AnnotationPrefix, tag: &str) -> bool {
+    allowed_run(release, prefix, tag).is_some()
+}
+
+/// The ordinal of the run that the operator has granted for `allow: tag`.
+pub(super) fn allowed_run(
+    release: &ObjectMeta,
+    prefix: &AnnotationPrefix,
+    tag: &str,
+) -> Option<i64> {
+    let block = Block::parse(annotation(release, prefix, AnnotationKey::Blocked)?).ok()?;
+    let used = block.allowed?;
+    (used.value == tag).then_some(used.ordinal)
 }
