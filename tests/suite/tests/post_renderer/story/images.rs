@@ -343,8 +343,9 @@ async fn paused_scaler(release: &Release, target: &str) -> Result<()> {
 
 fn guide_has(anchor: &str) -> Result<bool> {
     let pages = fs::read_dir(helms::suite("../../docs/guide"))?;
-    let guide =
+    let mut guide =
         pages.map(|page| fs::read_to_string(page?.path())).collect::<Result<String, _>>()?;
+    guide += &fs::read_to_string(helms::suite("../../docs/reference/rules/post-renderer.md"))?;
 
     let anchor_of = |heading: &str| {
         let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
