@@ -146,6 +146,7 @@ async fn helm3_without_belay(stage: &Stage) -> Result<String> {
 
     web.wait_for_reason("ImageReverted").await?;
     web.wait_for_reason("ReassertBackoff").await?;
+    web.healthy("1.0.0").await?;
     stage.kubectl("release why web").await?;
     tell::say(
         "Belay says who did it, and will apply 1.1.0 again after a delay: three times a day at most. (Within an hour \
