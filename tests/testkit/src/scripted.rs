@@ -13,6 +13,8 @@ use tower::BoxError;
 
 use crate::server::{self, Server};
 
+type Answer<B> = dyn Fn(&Seen) -> http::Result<Response<B>> + Send + Sync;
+
 /// A request that the server got.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seen {
@@ -59,8 +61,15 @@ impl Scripted {
     where
         B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
     {
+        Self::serve(tls, Arc::new(answer)).await
+    }
+
+    /// Takes a trait object, so that the HTTP server is not compiled again for each test's closure.
+    async fn serve<B>(tls: Option<TlsAcceptor>, answer: Arc<Answer<B>>) -> io::Result<Self>
+    where
+        B: Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
+    {
         let log = Arc::<Mutex<Vec<Seen>>>::default();
-        let answer = Arc::new(answer);
         let shared = log.clone();
         let respond = move |request| {
             let seen = Seen::of(&request);
