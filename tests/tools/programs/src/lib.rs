@@ -4,3 +4,4 @@
 pub mod bench;
 pub mod fuzz;
 pub mod kills;
+pub mod reference;

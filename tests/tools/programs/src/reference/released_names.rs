@@ -13,7 +13,7 @@ use clap::{Command, CommandFactory as _};
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::{exits, metrics, plugin};
+use super::{exits, metrics, plugin};
 
 /// Names by their heading.
 #[derive(Default)]

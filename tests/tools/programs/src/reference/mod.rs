@@ -1,5 +1,4 @@
-//! Prints what `cargo xtask generate` writes about the programs below `docs/reference/`: one JSON
-//! object of file names and texts.
+//! Writes the pages about the programs that `cargo xtask generate` puts into `docs/reference`.
 
 mod command_line;
 mod exits;
@@ -8,7 +7,7 @@ mod picture;
 mod plugin;
 mod rbac;
 
-use std::{collections::BTreeMap, fmt::Write as _, io::Write as _};
+use std::{collections::BTreeMap, fmt::Write as _};
 
 use anyhow::Result;
 use belay_post_renderer::report::Report;
@@ -16,8 +15,9 @@ use clap::CommandFactory as _;
 
 use self::command_line::{about, heading, table};
 
-fn main() -> Result<()> {
-    let files = BTreeMap::from([
+/// Returns the text of each file by its name.
+pub fn files() -> Result<BTreeMap<&'static str, String>> {
+    Ok(BTreeMap::from([
         ("belay.md", post_renderer()?),
         ("belay-operator.md", operator()?),
         ("belay-report.schema.json", schema()?),
@@ -27,9 +27,7 @@ fn main() -> Result<()> {
         ("metrics.md", metrics::page()?),
         ("rbac.md", rbac::page()?),
         ("status.svg", picture::rollback()?),
-    ]);
-    writeln!(std::io::stdout(), "{}", serde_json::to_string_pretty(&files)?)?;
-    Ok(())
+    ]))
 }
 
 /// The JSON Schema of `--report json`.

@@ -11,7 +11,7 @@ const HEIGHT: usize = 19;
 const MARGIN: usize = 18;
 
 /// `kubectl release status` during a rollback.
-pub(crate) fn rollback() -> Result<String> {
+pub(super) fn rollback() -> Result<String> {
     let file = suite("recordings/status.ansi");
     let output = fs::read_to_string(&file).with_context(|| format!("read {}", file.display()))?;
     draw(&format!("\x1b[2m$ \x1b[1mkubectl release status web\n{output}"))
@@ -19,7 +19,7 @@ pub(crate) fn rollback() -> Result<String> {
 
 /// The picture has its own background, so it suits light and dark pages. Each word is placed in its
 /// column, so tables stay aligned whatever font the reader has.
-pub(crate) fn draw(output: &str) -> Result<String> {
+pub(super) fn draw(output: &str) -> Result<String> {
     let mut body = String::new();
     let mut columns = 0;
     for (row, line) in output.lines().enumerate() {
