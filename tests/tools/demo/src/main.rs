@@ -46,8 +46,8 @@ struct Options {
     /// Like --keep, and also starts `kubectl release dashboard` with something to approve.
     #[arg(long)]
     dashboard: bool,
-    /// Polls GitHub every second instead of every two.
-    #[arg(long)]
+    /// Has no effect. It is accepted for the scripts that pass it.
+    #[arg(long, hide = true)]
     fast: bool,
     /// Runs on the cluster of this file's current context, and deletes what it created at the end.
     /// The nodes must be scripted, as in `cargo xtask cluster up`.
@@ -56,7 +56,7 @@ struct Options {
     /// Skips the confirmation before creating objects in that cluster.
     #[arg(long, requires = "kubeconfig")]
     yes: bool,
-    /// Records the output of --fast in docs/demo.cast, and its excerpt in docs/demo.md.
+    /// Records the output in docs/demo.cast, and its excerpt in docs/demo.md.
     #[arg(long, conflicts_with_all = ["keda", "keep", "dashboard", "kubeconfig"])]
     record: bool,
     /// Only compares the output with the recording.

@@ -101,12 +101,11 @@ impl Stage {
              instead of 30, and a reverted image is repaired after 8 seconds instead of 60.",
         );
 
-        let poll = if options.fast { "1s" } else { "2s" };
         let mut values = json!({
             "github": { "url": github.base_url(), "tokenSecret": { "name": "github" } },
             // By default, a revert by Helm within an hour of a success counts as a manual rollback.
             "revertWindow": "0s",
-            "pollInterval": poll,
+            "pollInterval": "1s",
             // Two other acts fill the time until the repair, and `why` must run before it.
             "env": { "BELAY_DEMO_FAIL_AFTER": "2s", "BELAY_DEMO_REPAIR_AFTER": "8s" },
             "allowHosts": [format!("http://{}", registry.host())],

@@ -36,7 +36,7 @@ const DEMO_TIMEOUT: Duration = Duration::from_mins(10);
 
 fn demo(kubeconfig: &Path, more: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_demo"));
-    command.args(["--fast", "--kubeconfig"]).arg(kubeconfig).args(more).stdin(Stdio::null());
+    command.arg("--kubeconfig").arg(kubeconfig).args(more).stdin(Stdio::null());
     command
 }
 

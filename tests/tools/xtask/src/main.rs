@@ -89,10 +89,9 @@ enum Task {
     /// Demonstrates Belay on real components, explains each step, and cleans up.
     Demo {
         /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need
-        /// Go), `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--dashboard` does that
-        /// and starts the dashboard, `--kubeconfig FILE` plays on an existing cluster (and asks
-        /// first, but with `--yes`), `--record` writes docs/demo.cast and its excerpt in
-        /// docs/demo.md.
+        /// Go), `--keep` leaves all up until Ctrl-C, `--dashboard` does that and starts the
+        /// dashboard, `--kubeconfig FILE` plays on an existing cluster (and asks first, but with
+        /// `--yes`), `--record` writes docs/demo.cast and its excerpt in docs/demo.md.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

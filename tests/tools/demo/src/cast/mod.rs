@@ -36,9 +36,6 @@ const SIZE: (u16, u16) = (120, 40);
 /// Longer pauses between two lines are shortened to this.
 const MAX_PAUSE: Duration = Duration::from_millis(1500);
 
-/// The option that the recorded demo runs with.
-const OPTION: &str = "--fast";
-
 /// The index of the act that the excerpt shows along with the summary.
 const SHOWN: usize = 1;
 
@@ -78,15 +75,11 @@ pub(super) fn record(check: bool) -> Result<()> {
 fn play() -> Result<Vec<Line>> {
     let program = env::current_exe().context("find this program")?;
     let mut command = Command::new(program);
-    let mut child = command
-        .arg(OPTION)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .context("start the demo")?;
+    let mut child =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("start the demo")?;
 
     let begun = Instant::now();
-    let mut lines = vec![Line { at: Duration::ZERO, text: format!("$ cargo xtask demo {OPTION}") }];
+    let mut lines = vec![Line { at: Duration::ZERO, text: "$ cargo xtask demo".to_owned() }];
     for line in BufReader::new(child.stdout.take().context("no output")?).lines() {
         let line = line.context("read what the demo shows")?;
         println!("{line}");
