@@ -16,6 +16,7 @@ use bzip2::bufread::BzDecoder;
 use data_encoding::HEXLOWER;
 use rattler_conda_types::{Channel, ChannelConfig, package::CondaArchiveType};
 use reqwest::{Client, Url};
+use ruzstd::decoding::StreamingDecoder;
 use sha2::{Digest as _, Sha256};
 use zip::ZipArchive;
 
@@ -89,7 +90,7 @@ fn unpack(archive: BufReader<File>, format: CondaArchiveType, folder: &Path) -> 
                 let part = zip.by_index(index)?;
                 // The other parts only describe the package.
                 if part.name_raw().starts_with(b"pkg-") {
-                    tar::Archive::new(zstd::Decoder::new(part)?).unpack(folder)?;
+                    tar::Archive::new(StreamingDecoder::new(part)?).unpack(folder)?;
                 }
             }
         }

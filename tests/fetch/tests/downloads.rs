@@ -11,6 +11,7 @@ use std::{
 use anyhow::Result;
 use bzip2::{Compression, write::BzEncoder};
 use data_encoding::HEXLOWER;
+use ruzstd::encoding::{CompressionLevel, compress};
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 use zip::{ZipWriter, write::SimpleFileOptions};
@@ -37,7 +38,7 @@ fn package(name: &str) -> Result<Vec<u8>> {
     zip.start_file("metadata.json", SimpleFileOptions::default())?;
     zip.write_all(br#"{"conda_pkg_format_version": 2}"#)?;
     zip.start_file("pkg-tool-1-0.tar.zst", SimpleFileOptions::default())?;
-    zstd::stream::copy_encode(files.as_slice(), &mut zip, 1)?;
+    compress(files.as_slice(), &mut zip, CompressionLevel::Fastest);
     Ok(zip.finish()?.into_inner())
 }
 

@@ -109,6 +109,11 @@ impl Cargo {
     pub(crate) fn command(&self) -> Command {
         let mut command = self.child(path());
         command.stdin(Stdio::null());
+
+        // The compiler is faster if its allocator, jemalloc, uses huge pages.
+        if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
+            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+        }
         command
     }
 
@@ -193,10 +198,6 @@ impl Cargo {
             Profile::Fuzz => "--profile=fuzz",
         });
 
-        // The compiler is faster if its allocator, jemalloc, uses huge pages.
-        if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
-            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
-        }
         if matches!(profile, Profile::Release | Profile::Quick) {
             // With an explicit target, the flags do not apply to procedural macros, which cannot
             // be static.
