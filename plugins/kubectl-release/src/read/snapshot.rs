@@ -2,15 +2,19 @@
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NextStep, Release, ReleaseTarget, Rollback,
-    annotations::DEFAULT_PREFIX, shell::ClusterFlags, target::TargetStatus,
+    annotations::AnnotationKey, shell::ClusterFlags, target::TargetStatus,
 };
 use belay_engine::{
     advice::{Placeholders, Suggestion},
+    annotations::target_name,
     plan::is_from_pipeline,
     slim::Pod,
 };
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ApiResource, DynamicObject};
+use kube::{
+    ResourceExt as _,
+    api::{ApiResource, DynamicObject},
+};
 
 use super::{
     fact::{Fact, NOT_SERVED, UnknownReason},
@@ -144,7 +148,7 @@ impl Snapshot {
     pub fn required_target(&self) -> Result<&ReleaseTarget, Error> {
         match &self.target {
             Fact::Known(Some(target)) => Ok(&target.value),
-            Fact::Known(None) => Err(self.missing_target_error()),
+            Fact::Known(None) => Err(self.missing_target_error(&AnnotationPrefix::default())),
             Fact::Unknown(UnknownReason::NotServed(message)) => {
                 Err(not_installed(message, &self.cluster_flags))
             }
@@ -164,29 +168,45 @@ impl Snapshot {
             && self.releases.values().any(|release| is_from_pipeline(release, &prefix))
     }
 
-    fn missing_target_error(&self) -> Error {
+    pub(super) fn missing_target_error(&self, prefix: &AnnotationPrefix) -> Error {
         let Self { name, namespace, .. } = self;
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
         let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
 
-        let prefix_flag = None;
-        if self.is_from_pipeline(prefix_flag) {
+        if self.is_from_pipeline(Some(prefix)) {
             let cause = format!(
                 "a pipeline deploys {name}, and this command needs a workload that Belay follows"
             );
             let hint = self.command(NextStep::Status);
             return error.with_cause(cause).with_hint(hint);
         }
-        if self.workload().is_none() {
+        let Some(workload) = self.workload() else {
             return error.with_hint(self.cluster_flags.kubectl("release status -A"));
+        };
+
+        let repo = prefix.key(AnnotationKey::Repo);
+        let annotations = workload.annotations();
+        if !annotations.contains_key(&repo) {
+            let cause = format!("Belay does not follow the Deployment {name} yet");
+            let hint = format!(
+                "give it the annotation {repo}, with OWNER/NAME on GitHub or oci://HOST/PATH"
+            );
+            return error.with_cause(cause).with_hint(hint);
         }
 
-        let hint = format!(
-            "give it the annotation {DEFAULT_PREFIX}/repo, with OWNER/NAME on GitHub or \
-             oci://HOST/PATH"
-        );
-        error.with_cause(format!("Belay does not follow the Deployment {name} yet")).with_hint(hint)
+        if let Some(target) = target_name(prefix, "Deployment", name, annotations)
+            && target.as_str() != name
+        {
+            let cause = format!("the target of the Deployment {name} is called {target}");
+            let hint =
+                self.cluster_flags.kubectl(format!("release status {target} -n {namespace}"));
+            return error.with_cause(cause).with_hint(hint);
+        }
+
+        let cause = format!("the Deployment {name} has {repo}, but no operator follows it yet");
+        let hint = self.cluster_flags.kubectl(format!("release doctor -n {namespace}"));
+        error.with_cause(cause).with_hint(hint)
     }
 
     /// Returns the workload, if it was read and exists.

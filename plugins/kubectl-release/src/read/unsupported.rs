@@ -238,13 +238,13 @@ impl Cluster {
         snapshot: &Snapshot,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<(), Error> {
-        if matches!(snapshot.target, Fact::Known(None))
-            && let Some(error) =
-                self.explain_missing_target(snapshot, &snapshot.prefix(prefix)).await
-        {
-            return Err(error);
+        if !matches!(snapshot.target, Fact::Known(None)) {
+            return snapshot.required_target().map(drop);
         }
-        snapshot.required_target().map(drop)
+
+        let prefix = snapshot.prefix(prefix);
+        let explained = self.explain_missing_target(snapshot, &prefix).await;
+        Err(explained.unwrap_or_else(|| snapshot.missing_target_error(&prefix)))
     }
 
     /// Looks for a workload with the target's name, and says why it has no such ReleaseTarget.

@@ -1,6 +1,8 @@
 //! The plugin's exit codes.
 
 use anyhow::Result;
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::api::{Api, Patch, PatchParams};
 use kubectl_release::Exit;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -121,14 +123,29 @@ async fn a_wait_does_not_fail_on_what_resume_has_just_lifted(
     Ok(())
 }
 
+/// No operator runs, so the Deployment gets no ReleaseTarget.
+#[rstest]
+#[case::not_annotated(json!({ "belay.dev/repo": null }), "", "give it the annotation belay.dev/repo")]
+#[case::other_prefix(json!({}), "--annotation-prefix acme.io", "give it the annotation acme.io/repo")]
+#[case::annotated(json!({}), "", "kubectl release doctor -n ")]
+#[case::renamed(json!({ "belay.dev/target": "shop" }), "", "kubectl release status shop -n ")]
 #[tokio::test]
-async fn a_target_that_is_not_followed_yet_says_what_to_do() -> Result<()> {
+async fn a_target_that_is_not_followed_yet_says_what_to_do(
+    #[case] annotations: Value,
+    #[case] flags: &str,
+    #[case] hint: &str,
+) -> Result<()> {
     let scene = Scene::new("unfollowed").await?;
     scene.deployment("web", "1.9.2", 0).await?;
-    let ran = scene.shell()?.run("status web").await?;
+    let deployments: Api<Deployment> = Api::namespaced(scene.client.clone(), &scene.namespace);
+    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
+    deployments.patch("web", &PatchParams::default(), &patch).await?;
+
+    let ran = scene.shell()?.run(&format!("status web {flags}")).await?;
+
     assert_eq!(ran.exit, Exit::Error);
     assert!(ran.stderr.starts_with("Error from server (NotFound): "), "{ran:?}");
-    assert!(ran.stderr.contains("\nhint: give it the annotation belay.dev/repo"), "{ran:?}");
+    assert!(ran.stderr.contains(&format!("\nhint: {hint}")), "{ran:?}");
     Ok(())
 }
 
@@ -140,10 +157,10 @@ async fn a_closed_pipe_ends_the_run_quietly() -> Result<()> {
     let mut child = scene.shell()?.program(&["status", "web", "-w", "--until", "held"])?.spawn()?;
     drop(child.stdout.take());
     let target = json!({"status": {"conditions": conditions("Held")?}});
-    let api: kube::Api<belay_api::ReleaseTarget> =
-        kube::Api::namespaced(scene.client.clone(), &scene.namespace);
-    let params = kube::api::PatchParams::default();
-    api.patch_status("web", &params, &kube::api::Patch::Merge(&target)).await?;
+    let api: Api<belay_api::ReleaseTarget> =
+        Api::namespaced(scene.client.clone(), &scene.namespace);
+    let params = PatchParams::default();
+    api.patch_status("web", &params, &Patch::Merge(&target)).await?;
     let output = child.wait_with_output().await?;
     assert_eq!(output.status.code(), Some(i32::from(Exit::ClosedPipe.code())), "{output:?}");
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
