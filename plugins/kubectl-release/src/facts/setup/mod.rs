@@ -22,7 +22,7 @@ use crate::read::Snapshot;
 
 /// Returns the operator that follows a target, if the user may read its Deployment.
 pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment<'_>> {
-    let OperatorName { namespace, name } = OperatorName::from_status(snapshot.status()?);
+    let OperatorName { namespace, name } = OperatorName::from_status(snapshot.status()?)?;
     let deployment = snapshot.operator_deployments.items().iter().find(|deployment| {
         deployment.namespace().as_deref() == Some(namespace) && deployment.name_any() == name
     });

@@ -23,11 +23,10 @@ pub(super) struct OperatorName<'s> {
 }
 
 impl<'s> OperatorName<'s> {
-    /// Returns the operator that a status names. Both parts are empty if it names none.
-    pub(super) fn from_status(status: &'s TargetStatus) -> Self {
-        let instance = status.instance.as_deref().unwrap_or_default();
-        let (namespace, name) = instance.split_once('/').unwrap_or_default();
-        Self { namespace, name }
+    /// Returns the operator that a status names, if it names one.
+    pub(super) fn from_status(status: &'s TargetStatus) -> Option<Self> {
+        let (namespace, name) = status.instance.as_deref()?.split_once('/')?;
+        Some(Self { namespace, name })
     }
 }
 

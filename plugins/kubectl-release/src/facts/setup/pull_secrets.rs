@@ -21,9 +21,8 @@ pub(super) fn find_problem(
     status: &TargetStatus,
     operator: Option<OperatorDeployment<'_>>,
 ) -> Option<SetupProblem> {
-    let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator);
-    // The role is named after the operator, so the status must say which one that is.
-    if note_message(status, Note::PullSecretsForbidden).is_some() && status.instance.is_some() {
+    let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator)?;
+    if note_message(status, Note::PullSecretsForbidden).is_some() {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
         return Some(SetupProblem::certain(message, vec![command]));
     }
@@ -81,13 +80,14 @@ struct RoleBinding {
 }
 
 impl RoleBinding {
+    /// Returns `None` if the status does not say which operator wrote it.
     fn new(
         namespace: &str,
         status: &TargetStatus,
         operator: Option<OperatorDeployment<'_>>,
-    ) -> Self {
+    ) -> Option<Self> {
         // The chart names its roles after the operator's Lease.
-        let lease = OperatorName::from_status(status);
+        let lease = OperatorName::from_status(status)?;
         let role = format!("{}:{}:pull-secrets", lease.namespace, lease.name);
 
         let account = operator.and_then(OperatorDeployment::service_account).unwrap_or(lease.name);
@@ -96,7 +96,7 @@ impl RoleBinding {
              --serviceaccount={}:{account}",
             lease.namespace
         );
-        Self { role, command: Suggestion::Kubectl(command) }
+        Some(Self { role, command: Suggestion::Kubectl(command) })
     }
 }
 

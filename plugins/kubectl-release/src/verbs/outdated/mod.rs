@@ -117,9 +117,11 @@ fn print_obstacles(obstacles: &Obstacles, out: &mut Console) -> Result<(), Error
     }
     for host in &obstacles.refused_hosts {
         let port = if host.contains(':') { "" } else { ":443" };
+        let with_tls = format!("--allow-host={}", quote(&format!("{host}{port}")));
+        let without_tls = format!("--allow-host={}", quote(&format!("http://{host}")));
         out.print_note(format!(
-            "hint: if you trust that host, add --allow-host={}. If it has no TLS, add --allow-host={} instead",
-            quote(&format!("{host}{port}")), quote(&format!("http://{host}"))
+            "hint: if you trust that host, add {with_tls}. If it has no TLS, add {without_tls} \
+             instead"
         ))?;
     }
     Ok(())
