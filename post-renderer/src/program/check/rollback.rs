@@ -80,8 +80,7 @@ impl RollbackCheck<'_> {
             .current_objects()
             .filter(|object| object.record().has_been_deployed())
             .collect();
-        let mut stripped = deployed.clone();
-        stripped.retain(|object| !rollback::stripped_fields(*object).is_empty());
+        let stripped = stripped_objects(history);
 
         // This upgrade strips fields and the deployed revision did not, so the user is told what
         // that means for later rollbacks.
@@ -301,12 +300,8 @@ impl RollbackCheck<'_> {
 
 /// Says why a rollback would fail after an upgrade to a chart that renders nothing, if it would.
 pub(crate) fn describe_deletion_of_all(run: &Run<'_>, reader: &Reader) -> Option<String> {
-    let objects = run.revisions.history.as_ref().ok()?.current_objects();
-    let mut stripped = objects.filter(|object| {
-        object.record().has_been_deployed() && !rollback::stripped_fields(*object).is_empty()
-    });
-
-    stripped.find_map(|previous| {
+    let history = run.revisions.history.as_ref().ok()?;
+    stripped_objects(history).into_iter().find_map(|previous| {
         let reference = ObjectRef::from_object(previous.object(), &run.observed.namespace);
         let read = reader.read_objects(run.observed, &[reference]).pop()?;
         let live = read.as_ref().map(|live| live.as_ref().map(|live| &live.value));
@@ -316,6 +311,12 @@ pub(crate) fn describe_deletion_of_all(run: &Run<'_>, reader: &Reader) -> Option
         let advice = rollback::how_to_go_back(previous.record(), &[], &run.settings);
         Some(format!("{}; {advice}", danger.sentence))
     })
+}
+
+/// Returns the objects of the deployed revision from which `belay` has stripped a field.
+fn stripped_objects(history: &History) -> Vec<PreviousObject<'_>> {
+    let deployed = history.current_objects().filter(|object| object.record().has_been_deployed());
+    deployed.filter(|object| !rollback::stripped_fields(*object).is_empty()).collect()
 }
 
 /// Parses the objects in `belay`'s output that may be one of `wanted`.
