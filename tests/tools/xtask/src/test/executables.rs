@@ -25,13 +25,14 @@ pub(super) struct TestBinary {
 }
 
 #[derive(Deserialize)]
-struct Workspace {
-    packages: Vec<Package>,
+pub(super) struct Workspace {
+    pub(super) packages: Vec<Package>,
 }
 
 #[derive(Deserialize)]
-struct Package {
-    manifest_path: PathBuf,
+pub(super) struct Package {
+    pub(super) name: String,
+    pub(super) manifest_path: PathBuf,
     targets: Vec<Target>,
     metadata: Option<Metadata>,
 }
@@ -130,6 +131,7 @@ mod tests {
 
     fn groups(kind: &str, test: bool, listed: &Value) -> Result<Vec<Group>> {
         let package: Package = serde_json::from_value(json!({
+            "name": "a",
             "manifest_path": "Cargo.toml",
             "targets": [{ "name": "a", "kind": [kind], "src_path": "a.rs", "test": test }],
             "metadata": { "groups": listed },

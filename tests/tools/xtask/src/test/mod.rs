@@ -1,5 +1,6 @@
 //! `cargo xtask test`: provides the servers, builds the tests, runs the chosen groups.
 
+mod examples;
 mod executables;
 mod groups;
 mod job;
@@ -121,9 +122,7 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
     }
 
     if selection.filter.is_none() {
-        let mut doc = cargo.command();
-        doc.args(["test", "--workspace", "--locked", "--doc"]);
-        jobs.push(Job::program(Group::Units, "documentation examples", doc));
+        jobs.push(Job::program(Group::Units, "documentation examples", examples::command(cargo)?));
         if selection.groups().contains(&Group::Cross) {
             jobs.extend(
                 cross::checks(cargo)?

@@ -1,0 +1,70 @@
+//! Runs the examples in doc comments.
+//!
+//! rustdoc takes about a second to find that a library has none, so such libraries are left out.
+
+use std::{fs, io, path::Path, process::Command};
+
+use anyhow::{Context as _, Result};
+
+use super::executables::Workspace;
+use crate::cargo::Cargo;
+
+/// What may hold an example: a fence, an indented line, a block comment or an included file.
+const EXAMPLE_MARKS: [&str; 8] =
+    ["```", "~~~", "///     ", "//!     ", "/** ", "/**\n", "/*!", "doc = include"];
+
+pub(super) fn command(cargo: &Cargo) -> Result<Command> {
+    let workspace: Workspace = cargo.metadata()?;
+    let mut command = cargo.command();
+    command.args(["test", "--workspace", "--locked", "--doc"]);
+
+    for package in &workspace.packages {
+        // These crates turn on features, without which cargo would compile the others again.
+        if package.manifest_path.starts_with(cargo.root().join("tests")) {
+            continue;
+        }
+
+        let sources = package.manifest_path.with_file_name("src");
+        let attempt = || format!("look for examples in {}", sources.display());
+        if !may_have_examples(&sources).with_context(attempt)? {
+            command.args(["--exclude", &package.name]);
+        }
+    }
+    Ok(command)
+}
+
+fn may_have_examples(path: &Path) -> io::Result<bool> {
+    if path.is_dir() {
+        for entry in fs::read_dir(path)? {
+            if may_have_examples(&entry?.path())? {
+                return Ok(true);
+            }
+        }
+    }
+    if !path.is_file() || path.extension().is_none_or(|extension| extension != "rs") {
+        return Ok(false);
+    }
+
+    let source = fs::read_to_string(path)?;
+    Ok(EXAMPLE_MARKS.iter().any(|mark| source.contains(mark)))
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::prose("/// Calls `run`.", false)]
+    #[case::fenced("/// ```\n/// run();\n/// ```", true)]
+    #[case::indented("//!\n//!     run();", true)]
+    #[case::included("#![doc = include_str!(\"../README.md\")]", true)]
+    fn an_example_is_found_in_any_module(#[case] source: &str, #[case] expected: bool) {
+        let sources = tempfile::tempdir().unwrap();
+        fs::create_dir(sources.path().join("inner")).unwrap();
+        fs::write(sources.path().join("inner/mod.rs"), source).unwrap();
+
+        assert_eq!(may_have_examples(sources.path()).unwrap(), expected);
+    }
+}
