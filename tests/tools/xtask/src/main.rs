@@ -195,7 +195,7 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
 }
 
 fn demo(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    eprintln!("On two cores, the first demo takes about 5 minutes, and a later one about 1.");
+    eprintln!("On two cores, the first demo takes 5 to 10 minutes, and a later one about 1.");
     let compile = || cargo.program("demo", Profile::Debug);
     let mut demo = downloads::during(cargo, &Component::CLUSTER, compile)?;
     demo.args(arguments);
