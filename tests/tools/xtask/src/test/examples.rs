@@ -13,14 +13,16 @@ use crate::cargo::Cargo;
 const EXAMPLE_MARKS: [&str; 8] =
     ["```", "~~~", "///     ", "//!     ", "/** ", "/**\n", "/*!", "doc = include"];
 
+/// These packages turn on features, without which cargo would compile the others again.
+const FEATURE_SOURCES: [&str; 2] = ["belay-fetch", "belay-suite"];
+
 pub(super) fn command(cargo: &Cargo) -> Result<Command> {
     let workspace: Workspace = cargo.metadata()?;
     let mut command = cargo.command();
     command.args(["test", "--workspace", "--locked", "--doc"]);
 
     for package in &workspace.packages {
-        // These crates turn on features, without which cargo would compile the others again.
-        if package.manifest_path.starts_with(cargo.root().join("tests")) {
+        if FEATURE_SOURCES.contains(&package.name.as_str()) {
             continue;
         }
 

@@ -83,7 +83,7 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     let groups = &selection.groups();
     if *groups == Group::DEFAULT && selection.filter.is_none() {
         eprintln!(
-            "On two cores, these tests take 4 to 8 minutes after the demo, or twice that without it."
+            "On two cores, these tests take 4 to 8 minutes after the demo, or twice that alone."
         );
     }
 
