@@ -125,8 +125,16 @@ async fn a_wait_does_not_fail_on_what_resume_has_just_lifted(
 
 /// No operator runs, so the Deployment gets no ReleaseTarget.
 #[rstest]
-#[case::not_annotated(json!({ "belay.dev/repo": null }), "", "annotation belay.dev/repo")]
-#[case::other_prefix(json!({}), "--annotation-prefix acme.io", "annotation acme.io/repo")]
+#[case::not_annotated(
+    json!({ "belay.dev/repo": null }),
+    "",
+    "give it the annotation belay.dev/repo"
+)]
+#[case::other_prefix(
+    json!({}),
+    "--annotation-prefix acme.io",
+    "give it the annotation acme.io/repo"
+)]
 #[case::annotated(json!({}), "", "kubectl release doctor -n ")]
 #[case::renamed(json!({ "belay.dev/target": "shop" }), "", "kubectl release status shop -n ")]
 #[tokio::test]
@@ -145,8 +153,7 @@ async fn a_target_that_is_not_followed_yet_says_what_to_do(
 
     assert_eq!(ran.exit, Exit::Error);
     assert!(ran.stderr.starts_with("Error from server (NotFound): "), "{ran:?}");
-    let shown = ran.stderr.lines().find(|line| line.starts_with("hint: "));
-    assert!(shown.is_some_and(|line| line.contains(hint)), "{ran:?}");
+    assert!(ran.stderr.contains(&format!("\nhint: {hint}")), "{ran:?}");
     Ok(())
 }
 
