@@ -122,7 +122,10 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
     }
 
     if selection.filter.is_none() {
-        jobs.push(Job::program(Group::Units, "documentation examples", examples::command(cargo)?));
+        if selection.groups().contains(&Group::Units) {
+            let command = examples::command(cargo)?;
+            jobs.push(Job::program(Group::Units, "documentation examples", command));
+        }
         if selection.groups().contains(&Group::Cross) {
             jobs.extend(
                 cross::checks(cargo)?
@@ -137,7 +140,6 @@ fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result
         }
     }
 
-    jobs.retain(|job| selection.groups().contains(&job.group));
     jobs.sort_by_key(|job| (job.group, SLOW.map(|folder| job.name.starts_with(folder))));
     Ok(jobs)
 }
