@@ -1,6 +1,7 @@
 //! Runs the examples in doc comments.
 //!
-//! rustdoc takes about a second to find that a library has none, so such libraries are left out.
+//! rustdoc takes about a second to find that a library has none, and cargo may have to compile it
+//! first. So such libraries are left out.
 
 use std::{fs, io, path::Path, process::Command};
 
@@ -8,10 +9,6 @@ use anyhow::{Context as _, Result};
 
 use super::executables::Workspace;
 use crate::cargo::Cargo;
-
-/// What may hold an example: a fence, an indented line, a block comment or an included file.
-const EXAMPLE_MARKS: [&str; 8] =
-    ["```", "~~~", "///     ", "//!     ", "/** ", "/**\n", "/*!", "doc = include"];
 
 /// These packages turn on features, without which cargo would compile the others again.
 const FEATURE_SOURCES: [&str; 2] = ["belay-fetch", "belay-suite"];
@@ -48,7 +45,17 @@ fn may_have_examples(path: &Path) -> io::Result<bool> {
     }
 
     let source = fs::read_to_string(path)?;
-    Ok(EXAMPLE_MARKS.iter().any(|mark| source.contains(mark)))
+    Ok(source.lines().any(may_start_example))
+}
+
+/// Whether the line has a fence or indented text in a doc comment. Block comments and attributes
+/// are not searched, so they always count.
+fn may_start_example(line: &str) -> bool {
+    let line = line.trim_start();
+    match line.strip_prefix("///").or_else(|| line.strip_prefix("//!")) {
+        Some(text) => text.contains("```") || text.contains("~~~") || text.starts_with("     "),
+        None => ["/**", "/*!", "#[doc =", "#![doc ="].iter().any(|mark| line.starts_with(mark)),
+    }
 }
 
 #[cfg(test)]
@@ -59,6 +66,8 @@ mod tests {
 
     #[rstest]
     #[case::prose("/// Calls `run`.", false)]
+    #[case::fence_in_a_string("let page = \"```yaml\";", false)]
+    #[case::block("    /**\n ```\n run();\n ```\n */", true)]
     #[case::fenced("/// ```\n/// run();\n/// ```", true)]
     #[case::indented("//!\n//!     run();", true)]
     #[case::included("#![doc = include_str!(\"../README.md\")]", true)]
