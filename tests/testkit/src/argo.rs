@@ -11,6 +11,7 @@ use crate::{
     Cluster, TestbedError,
     cluster::chain,
     keda::crds,
+    objects::typed,
     process::{Process, free_port},
     wait,
 };
@@ -46,8 +47,7 @@ pub async fn apply(
 /// Installs CRDs without a schema for kinds of Argo's API group. Like Argo's own, they have no
 /// status subresource.
 pub async fn serve(cluster: &Cluster, kinds: &[&str]) -> Result<(), TestbedError> {
-    let crds: Result<Vec<_>, _> =
-        kinds.iter().map(|kind| serde_json::from_value(schemaless_crd(kind))).collect();
+    let crds: Result<Vec<_>, _> = kinds.iter().map(|kind| typed(&schemaless_crd(kind))).collect();
     let crds = crds.map_err(kube::Error::SerdeError).map_err(TestbedError::api("make CRDs"))?;
     cluster.apply_crds(&crds).await
 }

@@ -530,9 +530,10 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::objects::typed;
 
     fn pod(image: &str) -> Pod {
-        serde_json::from_value(json!({
+        typed(&json!({
             "metadata": { "name": "p", "namespace": "n" },
             "spec": { "containers": [{ "name": "app", "image": image }] },
         }))

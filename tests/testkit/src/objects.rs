@@ -1,6 +1,15 @@
 //! Builders for test objects. They use distinct values, so that a mix-up shows.
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+/// Reads a large Kubernetes type, such as a pod, from JSON.
+///
+/// It goes through text as kube does, because `from_value` would compile a second parser for every
+/// type inside, which takes seconds.
+pub fn typed<K: DeserializeOwned>(object: &Value) -> serde_json::Result<K> {
+    serde_json::from_str(&object.to_string())
+}
 
 /// A workload under construction.
 ///

@@ -11,15 +11,15 @@ use belay_testkit::fault::{Call, Calls, FaultPlan};
 use serde_json::Value;
 
 #[derive(Debug, Clone)]
-pub(super) struct CrashPoint {
+pub struct CrashPoint {
     /// The kind of step: a verb and a resource.
     step: Calls,
     /// The number of the write, from 1. Rejected writes do not count, because they may be lost
     /// races.
-    nth: u32,
+    pub nth: u32,
     /// Whether every run gets this far. A run that sees fewer states of a rollout writes fewer
     /// statuses.
-    pub(super) is_certain: bool,
+    pub is_certain: bool,
 }
 
 impl CrashPoint {
@@ -36,16 +36,16 @@ impl fmt::Display for CrashPoint {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Writes {
+pub struct Writes {
     /// One crash point after each write that the API server accepted.
-    pub(super) crash_points: Vec<CrashPoint>,
+    pub crash_points: Vec<CrashPoint>,
     /// The number of writes to each object. A [report](reported) counts only if it repeats the
     /// previous one.
     counts: BTreeMap<String, usize>,
 }
 
 impl Writes {
-    pub(super) fn of(calls: &[Call]) -> Self {
+    pub fn of(calls: &[Call]) -> Self {
         let mut writes = Self::default();
         let mut steps: BTreeMap<String, u32> = BTreeMap::new();
         let mut reports = BTreeMap::new();
@@ -80,7 +80,7 @@ impl Writes {
     }
 
     /// One line for each object that has at least two more writes than in `reference`.
-    pub(super) fn excess(&self, reference: &Self) -> Vec<String> {
+    pub fn excess(&self, reference: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         for (object, count) in &self.counts {
             let expected = reference.counts.get(object).copied().unwrap_or_default();
@@ -102,63 +102,4 @@ fn reported(call: &Call, resource: &str) -> Option<Value> {
         _ => return None,
     };
     body.pointer_mut(pointer).map(Value::take)
-}
-
-#[cfg(test)]
-mod tests {
-    use belay_testkit::fault::{CallId, Outcome};
-    use http::{Request, StatusCode};
-    use serde_json::json;
-
-    use super::*;
-
-    /// Each call is a method, a path, the response code, and the status or block that it writes.
-    fn writes(calls: &[(&str, &str, u16, &str)]) -> Writes {
-        let call = |&(method, path, code, status): &(&str, &str, u16, &str)| {
-            let request =
-                Request::builder().method(method).uri(format!("/apis/a/v1/namespaces/ns/{path}"));
-            let body = match method {
-                "PATCH" => json!({ "metadata": { "annotations": { "blocked": status } } }),
-                _ => json!({ "status": status }),
-            };
-            Call {
-                id: CallId::kubernetes(&request.body(()).unwrap(), ""),
-                process: 1,
-                query: Vec::new(),
-                body: Some(body.to_string().into()),
-                fault: None,
-                outcome: Outcome::Status(StatusCode::from_u16(code).unwrap()),
-            }
-        };
-        Writes::of(&calls.iter().map(call).collect::<Vec<_>>())
-    }
-
-    #[test]
-    fn each_write_that_changed_an_object_is_a_crash_point() {
-        let writes = writes(&[
-            ("GET", "releases/a", 200, ""),
-            ("PUT", "releases/a/status", 409, "Rolling"),
-            ("PUT", "releases/a/status", 200, "Rolling"),
-            ("POST", "events", 201, ""),
-            ("POST", "releases", 201, ""),
-            ("PUT", "releases/b/status", 200, "Baking"),
-            ("POST", "releases", 201, ""),
-        ]);
-        let points: Vec<_> =
-            writes.crash_points.iter().map(|point| (point.nth, point.is_certain)).collect();
-        assert_eq!(points, [(1, true), (1, true), (2, false), (2, true)]);
-    }
-
-    #[test]
-    fn a_crash_may_cost_one_more_write_and_any_number_of_new_reports() {
-        let step = ("PUT", "releases/a", 200, "");
-        let status = |text| ("PUT", "releases/a/status", 200, text);
-        let excess = |calls: &[_]| writes(calls).excess(&writes(&[step]));
-        assert!(excess(&[step, step, status("a"), status("b"), status("c")]).is_empty());
-        assert_eq!(excess(&[step; 3]), ["releases/a: 3 writes, 1 without a crash"]);
-        assert_eq!(excess(&[step, status("a"), status("a"), status("a")]).len(), 1);
-        let block = |text| ("PATCH", "releases/a", 200, text);
-        assert!(excess(&[step, step, block("a"), block("b")]).is_empty());
-        assert_eq!(excess(&[step, step, block("a"), status("b"), block("a")]).len(), 1);
-    }
 }

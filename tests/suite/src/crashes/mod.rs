@@ -1,16 +1,16 @@
 //! Crash tests: the operator crashes after each of its writes, and the resulting objects are
 //! compared with those of an undisturbed run. The fault matrix plays the same scenarios.
 
-mod crash_points;
+pub mod crash_points;
 mod enumerate;
 mod faults;
 mod final_objects;
-mod normalize;
+pub mod normalize;
 mod report;
-mod rules;
+pub mod rules;
 mod scenarios;
 mod scene;
-mod timeline;
+pub mod timeline;
 
 pub use self::{
     enumerate::Enumeration,

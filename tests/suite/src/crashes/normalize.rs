@@ -26,7 +26,7 @@ const VOLATILE_FIELDS: [&str; 18] = [
 
 /// Names that differ between runs, each with its constant replacement.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Names(pub(super) Vec<(String, &'static str)>);
+pub struct Names(pub Vec<(String, &'static str)>);
 
 impl Names {
     /// Replaces the names, and removes digests and timestamps.
@@ -41,7 +41,7 @@ impl Names {
     }
 
     /// Like `text`, and also drops the volatile fields. JSON inside a string is normalized as JSON.
-    pub(super) fn value(&self, value: &Value) -> Value {
+    pub fn value(&self, value: &Value) -> Value {
         match value {
             Value::Object(fields) => {
                 let kept =
@@ -98,32 +98,4 @@ fn without_time_or_pod(word: &str) -> String {
 /// digits that look like one.
 fn is_generated(part: &str) -> bool {
     part.bytes().all(|byte| b"bcdfghjklmnpqrstvwxz2456789".contains(&byte))
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn values_that_differ_between_runs_are_replaced() {
-        let names =
-            Names(vec![("127.0.0.1:41".to_owned(), "registry"), ("run-7".to_owned(), "ns")]);
-        let block = json!({"from": {"tag": "v2"}, "until": "2026-01-01T00:00:00Z"}).to_string();
-        let normalized = names.value(&json!({
-            "metadata": {"uid": "1", "name": "web", "annotations": {"belay.dev/blocked": block}},
-            "image": "127.0.0.1:41/run-7/web:1@sha256:0a1f",
-            "message": "waits until 2026-01-01T00:00:00Z for web-54d75bd5f9-lz6sc of web-61f6f02",
-        }));
-        let expected = json!({
-            "metadata": {
-                "name": "web",
-                "annotations": {"belay.dev/blocked": json!({"from": {"tag": "v2"}}).to_string()},
-            },
-            "image": "registry/ns/web:1@sha256:",
-            "message": "waits until TIME for POD of web-61f6f02",
-        });
-        assert_eq!(normalized, expected);
-    }
 }

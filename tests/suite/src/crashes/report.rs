@@ -42,7 +42,7 @@ pub enum Breach {
 }
 
 impl Report {
-    pub(super) fn add(&mut self, cut: &str, findings: &[(Breach, String)]) {
+    pub fn add(&mut self, cut: &str, findings: &[(Breach, String)]) {
         let finding = |(what, text)| Finding { cut: cut.to_owned(), what, text };
         self.findings.extend(findings.iter().cloned().map(finding));
     }
@@ -73,21 +73,5 @@ impl fmt::Display for Report {
             }
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_breach_fails_and_only_a_missed_end_may_be_a_slow_machine() {
-        for what in [Breach::End, Breach::Objects, Breach::Writes, Breach::Rule] {
-            let mut report = Report::default();
-            report.add("create releases #1", &[(what, "why".to_owned())]);
-            let error = report.check().unwrap_err().to_string();
-            assert!(error.ends_with("after create releases #1\nwhy"), "{error}");
-            assert_eq!(error.contains("broken rule"), what != Breach::End);
-        }
     }
 }

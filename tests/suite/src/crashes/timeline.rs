@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 use crate::{keda, operator::World, rollouts, states};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Kind {
+pub enum Kind {
     Deployment,
     Release,
     Rollback,
@@ -56,7 +56,7 @@ impl Kind {
     }
 }
 
-pub(super) type Seen = states::State<Kind>;
+pub type Seen = states::State<Kind>;
 
 #[derive(Default)]
 struct History {

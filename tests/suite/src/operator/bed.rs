@@ -10,7 +10,7 @@ use belay_testkit::{
     cluster::{Options, identity::Access},
     github::{GitHub, LimitSettings, NewRelease, Rights},
     keda::Keda,
-    objects::Workload,
+    objects::{Workload, typed},
     registry::Registry,
     wait,
 };
@@ -180,7 +180,7 @@ impl Bed {
 
     /// Creates a Deployment by POST, as `manager`.
     pub async fn create(&self, workload: &Workload, manager: &str) -> Result<Deployment> {
-        let deployment: Deployment = serde_json::from_value(workload.json().clone())?;
+        let deployment: Deployment = typed(workload.json())?;
         let params =
             PostParams { field_manager: Some(manager.to_owned()), ..PostParams::default() };
         Ok(self.deployments().create(&params, &deployment).await?)

@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use belay_testkit::objects::typed;
 use jiff::Timestamp;
 use k8s_openapi::api::{
     apps::v1::{Deployment, ReplicaSet},
@@ -63,7 +64,7 @@ impl Log {
             Raw::Object { kind: Kind::Deployment, object, .. } => Some(object.clone()),
             _ => None,
         });
-        states.map(|state| serde_json::from_value(state).context("read the Deployment")).collect()
+        states.map(|state| typed(&state).context("read the Deployment")).collect()
     }
 
     /// The Deployment as last seen.
@@ -74,8 +75,7 @@ impl Log {
             _ => None,
         });
         drop(log);
-        serde_json::from_value(last.context("no Deployment was seen")?)
-            .context("read the Deployment")
+        typed(&last.context("no Deployment was seen")?).context("read the Deployment")
     }
 
     /// The pods as last seen.
@@ -92,7 +92,7 @@ impl Log {
                 _ => {}
             }
         }
-        pods.into_values().map(|pod| serde_json::from_value(pod).context("read a pod")).collect()
+        pods.into_values().map(|pod| typed(&pod).context("read a pod")).collect()
     }
 
     /// Fails if a watch has ended, because events may then be missing.

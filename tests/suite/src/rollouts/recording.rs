@@ -146,16 +146,3 @@ impl Recording {
         file.write_all(text.as_bytes()).with_context(|| format!("write {}", path.display()))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_parse_error_names_its_line() {
-        let head = r#"{"scenario":"a","about":"b","kubernetes":"v1"}"#;
-        assert_eq!(Recording::parse(head).unwrap().moments, []);
-        let error = Recording::parse(&format!("{head}\n{{}}\n")).unwrap_err();
-        assert_eq!(error.to_string(), "line 2 is no moment");
-    }
-}

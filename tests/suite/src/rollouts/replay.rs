@@ -9,6 +9,7 @@ use belay_engine::{
     slim,
     workload::{WorkloadKind, WorkloadObject},
 };
+use belay_testkit::objects::typed;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{
     apps::v1::{Deployment, ReplicaSet},
@@ -176,7 +177,7 @@ impl<K: DeserializeOwned> ObjectStore<K> {
         let mut object = sections.clone();
         let metadata = object.entry("metadata").or_insert_with(|| json!({}));
         metadata["name"] = json!(name);
-        let object = serde_json::from_value(Value::Object(object))
+        let object = typed(&Value::Object(object))
             .with_context(|| format!("read {name} of version {}", change.version))?;
         self.0.insert(name.clone(), (sections, object));
         Ok(())

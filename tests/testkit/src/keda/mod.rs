@@ -28,6 +28,7 @@ pub use self::log::{Change, Kind, Log};
 use crate::{
     TestbedError,
     cluster::{Cluster, FIELD_MANAGER, chain},
+    objects::typed,
     process::{Process, Run, free_port},
     wait,
 };
@@ -182,7 +183,9 @@ pub(crate) fn crds(
     for path in paths.into_iter().filter(|path| !path.ends_with("kustomization.yaml")) {
         let text = fs::read_to_string(&path).map_err(TestbedError::file("read", &path))?;
         let crd = serde_yaml::from_str(&text)
-            .map_err(|error| TestbedError::file("parse", &path)(std::io::Error::other(error)))?;
+            .map_err(std::io::Error::other)
+            .and_then(|object| Ok(typed(&object)?))
+            .map_err(TestbedError::file("parse", &path))?;
         crds.push(crd);
     }
     Ok(crds)

@@ -149,6 +149,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::objects::typed;
 
     fn pod() -> Value {
         json!({ "serviceAccountName": "account", "containers": [{
@@ -175,7 +176,7 @@ mod tests {
     }
 
     fn host(pod: Value) -> Result<HostCommand, String> {
-        let pod: PodSpec = serde_json::from_value(pod).unwrap();
+        let pod: PodSpec = typed(&pod).unwrap();
         let mounts = Mounts::of([("/etc/belay/github", "/run/x")]);
         let mut next = 9000;
         let mut port = || {

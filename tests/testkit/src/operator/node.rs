@@ -172,6 +172,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::objects::typed;
 
     #[rstest]
     #[case::running(json!({ "spec": { "nodeName": "n", "containers": [] } }), true)]
@@ -186,7 +187,7 @@ mod tests {
         false
     )]
     fn only_scheduled_pods_that_have_not_ended_are_due(#[case] pod: Value, #[case] expected: bool) {
-        let pod: Pod = serde_json::from_value(pod).unwrap();
+        let pod: Pod = typed(&pod).unwrap();
         assert_eq!(is_due(&pod), expected);
     }
 }

@@ -1,7 +1,7 @@
 //! What happens to a rollout after it has succeeded.
 
 use anyhow::{Context as _, Result};
-use belay_testkit::{fate::Fate, wait};
+use belay_testkit::{fate::Fate, objects::typed, wait};
 use k8s_openapi::api::{
     core::v1::{Node, Pod},
     scheduling::v1::PriorityClass,
@@ -212,9 +212,9 @@ async fn preempted(stage: &Stage<'_>) -> Result<()> {
 
     let class = unique("urgent");
     let classes: Api<PriorityClass> = Api::all(stage.client().clone());
-    let object = serde_json::from_value(json!({ "metadata": { "name": class }, "value": 1000 }))?;
+    let object = typed(&json!({ "metadata": { "name": class }, "value": 1000 }))?;
     classes.create(&PostParams::default(), &object).await.context("create a PriorityClass")?;
-    let urgent = serde_json::from_value(json!({
+    let urgent = typed(&json!({
         "metadata": { "name": "urgent" },
         "spec": {
             "priorityClassName": class,
@@ -250,7 +250,7 @@ async fn preempted(stage: &Stage<'_>) -> Result<()> {
 async fn node_lost(stage: &Stage<'_>) -> Result<()> {
     let name = stage.kubelet().node();
     let nodes: Api<Node> = Api::all(stage.client().clone());
-    let node = serde_json::from_value(json!({ "metadata": { "name": name } }))?;
+    let node = typed(&json!({ "metadata": { "name": name } }))?;
     nodes.create(&PostParams::default(), &node).await.context("create the node")?;
     send_heartbeat(&nodes, name).await?;
     succeeded(stage, 2).await?;

@@ -1,7 +1,10 @@
 //! Pods that cannot be created or scheduled.
 
 use anyhow::{Context as _, Result};
-use belay_testkit::{objects::Workload, wait};
+use belay_testkit::{
+    objects::{Workload, typed},
+    wait,
+};
 use k8s_openapi::api::core::v1::{ResourceQuota, ServiceAccount};
 use kube::{
     Api,
@@ -87,7 +90,7 @@ async fn quota(stage: &Stage<'_>) -> Result<()> {
     stage.install(&stage.web("1.0.0", 3)).await?;
 
     let quotas: Api<ResourceQuota> = stage.api();
-    let quota = serde_json::from_value(json!({
+    let quota = typed(&json!({
         "metadata": { "name": QUOTA }, "spec": { "hard": { "pods": "3" } },
     }))?;
     quotas.create(&PostParams::default(), &quota).await.context("create the quota")?;
@@ -116,7 +119,7 @@ fn has_failed(deployment: &k8s_openapi::api::apps::v1::Deployment) -> bool {
 
 async fn no_service_account(stage: &Stage<'_>) -> Result<()> {
     let accounts: Api<ServiceAccount> = stage.api();
-    let account = serde_json::from_value(json!({ "metadata": { "name": "web" } }))?;
+    let account = typed(&json!({ "metadata": { "name": "web" } }))?;
     accounts.create(&PostParams::default(), &account).await.context("create a ServiceAccount")?;
     stage.install(&stage.web("1.0.0", 2).pod_spec("serviceAccountName", json!("web"))).await?;
 

@@ -1,0 +1,9 @@
+//! Tests of the suite's own helpers. In `src`, they would make cargo compile the library twice.
+
+mod crash_points;
+mod normalize;
+mod random;
+mod recording;
+mod report;
+mod rules;
+mod trim;
