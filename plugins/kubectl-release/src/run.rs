@@ -58,7 +58,13 @@ fn program_name(arguments: &[OsString]) -> &'static str {
 }
 
 /// Runs a command line. The first argument is the program's name.
-pub async fn run(arguments: Vec<OsString>, out: &mut Console) -> Exit {
+pub fn run(arguments: Vec<OsString>, out: &mut Console) -> impl Future<Output = Exit> {
+    // rustc compiles a `pub async fn` with all that it calls even into the unit tests, which never
+    // run a verb.
+    parse_and_run(arguments, out)
+}
+
+async fn parse_and_run(arguments: Vec<OsString>, out: &mut Console) -> Exit {
     let command = command_with_help(program_name(&arguments));
     let parsed = command
         .try_get_matches_from(&arguments)

@@ -17,7 +17,7 @@ use self::selection::select_version;
 use crate::cli;
 
 /// Reads the repository and runs the selection.
-pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
+pub(crate) async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
     let settings = fake_workload::settings();
     let workload = fake_workload::build_workload(arguments, &settings);
     let target_settings = match workload.parse_annotations(&settings) {

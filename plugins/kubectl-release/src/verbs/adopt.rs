@@ -41,7 +41,7 @@ pub struct AdoptArgs {
     pub change: ChangeArgs,
 }
 
-pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = SnapshotParts { helm_records: true, lease: true, ..SnapshotParts::default() };
     let target = Target::read(&args.name, parts, session).await?;
     target.warn_of_outage(session)?;

@@ -47,7 +47,7 @@ pub struct HoldArgs {
     pub change: ChangeArgs,
 }
 
-pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.all {
         let action = FreezeAction::Freeze { reason: args.reason.as_deref() };
         return freeze::run(action, args.all_namespaces, &args.change, session).await;

@@ -48,7 +48,7 @@ fn split_kind(text: &str) -> Option<(NamedKind, &str)> {
 }
 
 /// Replaces each name in the arguments with that of its target or Release.
-pub async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), Error> {
+pub(crate) async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), Error> {
     for name in target_names(verb).into_iter().filter(|name| name.contains('/')) {
         *name = resolve_target(name, session).await?;
     }

@@ -74,7 +74,7 @@ pub struct RecordArgs {
 /// # Errors
 /// Belay follows a workload of this target, an option cannot take effect, or the API server rejects
 /// the write.
-pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let release = build_release(args, session)?;
     if args.change.dry_run == DryRun::Client {
         print_result(&release, "recorded", &args.change, session)?;

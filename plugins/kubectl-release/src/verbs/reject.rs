@@ -40,7 +40,7 @@ pub struct RejectArgs {
     pub change: ChangeArgs,
 }
 
-pub async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let target = Target::read(&args.name, approval::snapshot_parts(), session).await?;
     let version = &target.resolve_candidate(&args.tag)?.tag;
     let releases = releases_to_annotate(&target, version, session.out.now())?;

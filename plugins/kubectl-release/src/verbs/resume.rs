@@ -58,7 +58,7 @@ pub struct ResumeArgs {
     pub change: ChangeArgs,
 }
 
-pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.all {
         return freeze::run(FreezeAction::Resume, args.all_namespaces, &args.change, session).await;
     }

@@ -30,7 +30,7 @@ struct InstalledOperator<'a> {
 }
 
 /// Prints the versions. One that cannot be read is printed as unknown, and is not an error.
-pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let (operators, server) = if args.client {
         // A default `Fact` is one that was not asked for.
         (Fact::default(), Fact::default())

@@ -56,7 +56,7 @@ struct ReportRow {
     text: String,
 }
 
-pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = SnapshotParts {
         releases: true,

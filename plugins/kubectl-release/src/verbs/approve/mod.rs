@@ -58,7 +58,7 @@ struct PendingUpdate<'a> {
     release: &'a Release,
 }
 
-pub async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = SnapshotParts {
         rollbacks: true,
         lease: true,

@@ -62,7 +62,10 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
 }
 
 /// Prints the candidates for kubectl.
-pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn complete(
+    args: &CompleteArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let candidates =
         tokio::time::timeout(CANDIDATE_TIMEOUT, find_candidates(&args.words, session)).await;
     for Completion { value, description } in candidates.unwrap_or_default() {

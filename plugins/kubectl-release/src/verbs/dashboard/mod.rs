@@ -45,7 +45,7 @@ impl Dashboard {
     }
 }
 
-pub async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
 
     let wanted_port = args.port.unwrap_or(0);

@@ -20,7 +20,7 @@ use crate::{Error, Exit, Session, cli::change::DryRun, facts::plan::Members, rea
 
 const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";
 
-pub async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts =
         SnapshotParts { helm_records: true, surroundings: true, ..follow::snapshot_parts() };
     let target = Target::read(&args.name, parts, session).await?;

@@ -33,7 +33,7 @@ use crate::{
 /// The object of a finding that concerns the installation as a whole.
 const NO_OBJECT: &str = "";
 
-pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let prefix_flag = session.global.annotation_prefix.clone();
     let prefix = prefix_flag.clone().unwrap_or_default();

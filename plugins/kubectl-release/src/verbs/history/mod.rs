@@ -28,7 +28,7 @@ use crate::{
 const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "NOTE"];
 const WIDE_COLUMNS: &[&str] = &["DIGEST"];
 
-pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let name = match &args.name {
         Some(name) if !args.all_namespaces => name,
         _ => return timeline::run(args, session).await,

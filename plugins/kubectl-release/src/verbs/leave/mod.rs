@@ -49,7 +49,7 @@ pub struct LeaveArgs {
     pub change: ChangeArgs,
 }
 
-pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let targets = read_targets(args, session).await?;
     if targets.is_empty() {
         session.out.print_note("No targets found.")?;

@@ -15,7 +15,7 @@ use crate::{
     read::registries::{DockerConfig, Obstacles, Registries},
 };
 
-pub async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     let out = &mut *session.out;

@@ -12,9 +12,9 @@ use crate::{Cluster, Error, error::ErrorClass};
 
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ServedKind {
-    pub resource: ApiResource,
-    pub is_namespaced: bool,
+pub(crate) struct ServedKind {
+    pub(crate) resource: ApiResource,
+    pub(crate) is_namespaced: bool,
 }
 
 /// A served kind, and the entry of the discovery document that lists its names.
@@ -40,7 +40,7 @@ impl Candidate<'_> {
 ///
 /// # Errors
 /// Discovery failed, or the server has no such kind.
-pub async fn discover(cluster: &Cluster, resource_type: &str) -> Result<ServedKind, Error> {
+pub(crate) async fn discover(cluster: &Cluster, resource_type: &str) -> Result<ServedKind, Error> {
     if let Some(kind) = workload_kind(resource_type) {
         return Ok(kind);
     }

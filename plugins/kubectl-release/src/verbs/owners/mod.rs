@@ -11,7 +11,7 @@ mod summary;
 use belay_ownership::ExpectedOwner;
 use serde_json::{Value, json};
 
-pub use self::discover::{ServedKind, discover};
+pub(crate) use self::discover::{ServedKind, discover};
 pub(super) use self::summary::{guess_tool, summarize_fields};
 use self::{args::OwnersArgs, object::OwnedObject};
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     print::{self, Line, Paint},
 };
 
-pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.blame && args.output.machine_format().is_some() {
         return Err(Error::usage("--blame cannot be used with -o; use --path instead"));
     }

@@ -31,7 +31,7 @@ use crate::{
 
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
 
-pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let destination =
         Destination::parse(args.to.as_deref()).map_err(|error| Error::usage(error.to_string()))?;
     let names = select_targets(args, session).await?;

@@ -40,7 +40,7 @@ use crate::{
     },
 };
 
-pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let is_watch = args.watch || args.until.is_some();
     if args.timeout.is_some() && !is_watch {
         return Err(Error::usage("--timeout ends a watch: it needs --watch or --until"));

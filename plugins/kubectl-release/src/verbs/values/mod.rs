@@ -61,7 +61,7 @@ fn parse_release_name(text: &str) -> Result<String, InvalidReleaseName> {
     Ok(text.to_owned())
 }
 
-pub async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+pub(crate) async fn run(args: &ValuesArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let files =
         args.files.iter().map(|path| read_values_file(path)).collect::<Result<Vec<_>, _>>()?;
     let cluster = session.cluster()?;
