@@ -8,6 +8,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use belay_engine::replay::DebugFile;
+
 use crate::{
     admin::{Hint, Hung, Inspect, NotReady},
     key::NamespacedName,
@@ -15,7 +17,6 @@ use crate::{
     operator::Operator,
     queue::Heartbeat,
     reconcile::observe::{Observation, Prefetched},
-    replay::DebugFile,
 };
 
 /// Gives the health, metrics, debug and webhook endpoints access to the operator.

@@ -24,7 +24,6 @@ pub mod program;
 mod queue;
 mod reconcile;
 mod release_pauses;
-pub mod replay;
 pub mod run;
 mod slots;
 pub mod start;

@@ -9,6 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use belay_adapters::Clock;
+use belay_engine::replay::{Agreement, Replayed, replay};
 use tokio::runtime::{Builder, Runtime};
 use tracing_subscriber::EnvFilter;
 
@@ -17,7 +18,6 @@ use crate::{
     config::Config,
     exit::Exit,
     explain::explain,
-    replay::{Agreement, Replayed, replay},
     start,
 };
 

@@ -29,6 +29,7 @@ pub mod notification;
 pub mod observed;
 pub mod pause;
 pub mod plan;
+pub mod replay;
 pub mod reverted;
 pub mod selection;
 pub mod settings;

@@ -12,7 +12,7 @@ pub trait Inspect: Send + Sync {
     /// Answers the readiness probe.
     fn check_ready(&self) -> Result<(), NotReady>;
 
-    /// Returns a target's observed state and plan as a [`crate::replay::DebugFile`], without
+    /// Returns a target's observed state and plan as a [`belay_engine::replay::DebugFile`], without
     /// secrets. Returns `None` if the target is not followed, for whatever reason.
     fn debug_page(&self, namespace: &str, name: &str) -> Option<Value>;
 }

@@ -1,9 +1,10 @@
-//! Tests the `belay-operator` binary: startup, endpoints and shutdown.
+//! Tests the `belay-operator` binary: its commands, startup, endpoints and shutdown.
 
 #![expect(
     clippy::unwrap_used,
     reason = "helpers fail the test they are called from, like the tests themselves"
 )]
 
+mod explain;
 mod replay;
 mod run;

@@ -7,9 +7,9 @@ use std::{
 
 use belay_engine::{
     observed::{Automation, Fact, Limitations, Observed},
+    replay::DebugFile,
     settings::Settings,
 };
-use belay_operator::replay::DebugFile;
 use rstest::rstest;
 use serde_json::{Value, json};
 

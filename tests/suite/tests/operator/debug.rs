@@ -2,10 +2,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::target::{Gate, StalledReason};
-use belay_operator::{
-    admin::Inspect as _,
-    replay::{Agreement, DebugFile, replay},
-};
+use belay_engine::replay::{Agreement, DebugFile, replay};
+use belay_operator::admin::Inspect as _;
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::exhaustive;
 use rstest::rstest;

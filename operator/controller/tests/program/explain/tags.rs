@@ -5,7 +5,7 @@ use std::{
     net::TcpListener,
 };
 
-use crate::support::{candidates, failure, github, json};
+use super::support::{candidates, failure, github, json};
 
 /// Starts a registry that answers every request with these tags, and returns its address.
 fn registry(tags: &[&str]) -> String {

@@ -3,7 +3,7 @@
 use belay_testkit::github::{NewRelease, Rights};
 use rstest::rstest;
 
-use crate::support::{REPO, candidates, github, json, table};
+use super::support::{REPO, candidates, github, json, table};
 
 const TAGS: [&str; 5] = ["v1.0.0", "v1.1.0", "v2.0.0-rc.1", "nightly", "v1.2.0"];
 

@@ -3,13 +3,14 @@
 //! A plan is a pure function of the observed state, the settings and the time. A file with these
 //! three is therefore a complete bug report.
 
-use belay_engine::{
+use serde::{Deserialize, Serialize};
+
+use crate::{
     Timestamp,
     observed::Observed,
     plan::{Plan, plan},
     settings::Settings,
 };
-use serde::{Deserialize, Serialize};
 
 /// The response of `GET /debug/targets/NAMESPACE/NAME`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -73,6 +74,3 @@ pub fn replay(text: &str) -> Result<Replayed, ReplayError> {
     };
     Ok(Replayed { computed, agreement })
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,7 +1,5 @@
 //! Tests gates and release selection against lists of releases.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::BTreeMap;
 
 use belay_api::{AnnotationPrefix, gates::WaitReason, reasons::BlockedReason, target::Gate};

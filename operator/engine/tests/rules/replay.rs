@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
+    Timestamp,
     observed::{
-        Automation, Fact, Limitations, Neighbours, SourceAnswer, TargetRecord, WorkloadFacts,
+        Automation, Fact, Limitations, Neighbours, Observed, SourceAnswer, TargetRecord,
+        WorkloadFacts,
     },
+    plan::plan,
+    replay::{Agreement, DebugFile, ReplayError, replay},
     selection::Versions,
+    settings::Settings,
 };
 use rstest::rstest;
 use serde_json::{Value, json};
-
-use super::*;
 
 const NOW: &str = "2026-03-01T12:00:00Z";
 

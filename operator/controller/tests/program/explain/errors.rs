@@ -2,7 +2,7 @@
 
 use rstest::rstest;
 
-use crate::support::{REPO, failure, github};
+use super::support::{REPO, failure, github};
 
 #[rstest]
 #[case::missing(&["acme/nothing"], "read acme/nothing: GitHub shows no repository of this name")]

@@ -1,0 +1,6 @@
+//! Runs `belay-operator explain` against the mock GitHub.
+
+mod errors;
+mod gates;
+mod support;
+mod tags;
