@@ -275,8 +275,11 @@ async fn autoscaled(stage: &Stage) -> Result<String> {
     tell::say(
         "Both charts get an autoscaler that holds 5 replicas. Their Deployments still say 3.",
     );
-    for (service, version) in [(stage.web(), "1.3.0"), (stage.api(), "1.1.0")] {
+    for service in [stage.web(), stage.api()] {
         let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
+    }
+
+    for (service, version) in [(stage.web(), "1.3.0"), (stage.api(), "1.1.0")] {
         service.ready(5, version).await?;
         stage.kubectl(&format!("release doctor --release {}", service.name)).await?;
         let before = service.deployment().await?;
