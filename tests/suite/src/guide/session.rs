@@ -58,6 +58,8 @@ impl Session {
             .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
             .env("KUBECONFIG", &kubeconfig)
             .env("KUBECTL_KUBERC", "false")
+            // Helm and kubectl end too soon to need their garbage collected.
+            .env("GOGC", "1000")
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .kill_on_drop(true)
