@@ -175,8 +175,8 @@ mod tests {
         }]})
     }
 
-    fn host(pod: Value) -> Result<HostCommand, String> {
-        let pod: PodSpec = typed(&pod).unwrap();
+    fn host(pod: &Value) -> Result<HostCommand, String> {
+        let pod: PodSpec = typed(pod).unwrap();
         let mounts = Mounts::of([("/etc/belay/github", "/run/x")]);
         let mut next = 9000;
         let mut port = || {
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn only_addresses_and_mounts_are_changed() {
-        let host = host(pod()).unwrap();
+        let host = host(&pod()).unwrap();
         assert_eq!(host.program, "belay-operator");
         assert_eq!(
             host.args,
@@ -215,7 +215,7 @@ mod tests {
         let pod = json!({ "restartPolicy": "Never", "containers": [{
             "name": "job", "command": ["belay-operator"], "args": ["do", "--it"],
         }]});
-        let host = host(pod).unwrap();
+        let host = host(&pod).unwrap();
         assert_eq!((host.args, host.addresses), (vec!["do".to_owned(), "--it".to_owned()], None));
     }
 
@@ -256,7 +256,7 @@ mod tests {
             }
             object => object[key] = value,
         }
-        let error = host(pod).unwrap_err();
+        let error = host(&pod).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
 }
