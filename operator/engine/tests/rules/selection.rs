@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use belay_api::{AnnotationPrefix, gates::WaitReason, reasons::BlockedReason, target::Gate};
 use belay_engine::{
-    Timestamp,
     annotations::{
         AnnotatedWorkload, EnabledFeatures, LiveContainer, ParsedAnnotations, TargetSettings,
         parse_annotations,
@@ -17,12 +16,9 @@ use belay_engine::{
 use belay_workload::AppliedContainers;
 use rstest::rstest;
 
-const HOUR: i64 = 3600;
-const NOW: i64 = 1_000 * HOUR;
+use crate::case::{HOUR, at};
 
-fn at(second: i64) -> Timestamp {
-    Timestamp::from_second(second).unwrap()
-}
+const NOW: i64 = 1_000 * HOUR;
 
 fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
     let annotations: BTreeMap<_, _> = [("repo", "acme/web")]
