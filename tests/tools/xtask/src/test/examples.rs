@@ -54,7 +54,10 @@ fn may_start_example(line: &str) -> bool {
     let line = line.trim_start();
     match line.strip_prefix("///").or_else(|| line.strip_prefix("//!")) {
         Some(text) => text.contains("```") || text.contains("~~~") || text.starts_with("     "),
-        None => ["/**", "/*!", "#[doc =", "#![doc ="].iter().any(|mark| line.starts_with(mark)),
+        None if line.starts_with('#') => {
+            line.split('"').next().is_some_and(|code| code.contains("doc ="))
+        }
+        None => ["/**", "/*!", "doc ="].iter().any(|mark| line.starts_with(mark)),
     }
 }
 
@@ -71,6 +74,7 @@ mod tests {
     #[case::fenced("/// ```\n/// run();\n/// ```", true)]
     #[case::indented("//!\n//!     run();", true)]
     #[case::included("#![doc = include_str!(\"../README.md\")]", true)]
+    #[case::conditional("#![cfg_attr(doctest, doc = include_str!(\"a.md\"))]", true)]
     fn an_example_is_found_in_any_module(#[case] source: &str, #[case] expected: bool) {
         let sources = tempfile::tempdir().unwrap();
         fs::create_dir(sources.path().join("inner")).unwrap();
