@@ -275,10 +275,12 @@ pub fn find_long(name: &str, scope: Scope) -> Option<&'static Flag> {
 
 /// Looks up a flag by its short name.
 pub fn find_short(name: u8, scope: Scope) -> Option<&'static Flag> {
-    // Cached, because this may run for every letter of the command line.
-    static SHORT: LazyLock<Vec<&Flag>> =
-        LazyLock::new(|| FLAGS.iter().filter(|flag| flag.short.is_some()).collect());
-    SHORT.iter().find(|flag| flag.short == Some(name.into()) && flag.is_known_to(scope)).copied()
+    // Indexed by the letter, because this may run for every letter of the command line.
+    static BY_LETTER: LazyLock<Vec<Vec<&Flag>>> = LazyLock::new(|| {
+        let named = |letter| FLAGS.iter().filter(|flag| flag.short == Some(letter)).collect();
+        ('\0'..='z').map(named).collect()
+    });
+    BY_LETTER.get(usize::from(name))?.iter().find(|flag| flag.is_known_to(scope)).copied()
 }
 
 #[cfg(test)]

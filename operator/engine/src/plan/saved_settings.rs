@@ -16,7 +16,6 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
     annotations::{AnnotationKey, Mode},
 };
-use belay_workload::is_setting;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -100,7 +99,7 @@ impl SettingsCopy {
 /// stop updates.
 fn is_saved(name: &str) -> bool {
     match name.parse::<AnnotationKey>() {
-        Ok(key) => key == AnnotationKey::HeldBy || is_setting(name),
+        Ok(key) => key == AnnotationKey::HeldBy || key.is_set_on_workloads(),
         Err(_) => nearest_annotation(name).is_some(),
     }
 }

@@ -249,7 +249,8 @@ fn rollback_target(target: &TargetName) -> String {
 
 /// The first `digits` hex digits of the SHA-256 of `bytes`.
 fn short_sha256(bytes: &[u8], digits: usize) -> String {
-    let mut text = HEXLOWER.encode(&Sha256::digest(bytes));
+    let digest = Sha256::digest(bytes);
+    let mut text = HEXLOWER.encode(&digest[..digits.div_ceil(2)]);
     text.truncate(digits);
     text
 }

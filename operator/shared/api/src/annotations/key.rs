@@ -222,7 +222,12 @@ table! {
 impl AnnotationKey {
     /// The annotations that users set on a workload.
     pub fn of_workloads() -> impl Iterator<Item = Self> {
-        Self::ALL.iter().copied().filter(|key| matches!(key.row(), OnWorkload(_)))
+        Self::ALL.iter().copied().filter(|key| key.is_set_on_workloads())
+    }
+
+    /// Whether users set this annotation on a workload.
+    pub fn is_set_on_workloads(self) -> bool {
+        matches!(self.row(), OnWorkload(_))
     }
 
     /// The annotations of one usage. For those of a workload, use [`Self::of_workloads`].
