@@ -161,15 +161,8 @@ impl Cargo {
     /// Runs sequences of the operator's model from this seed on, with the engine optimised.
     pub(crate) fn model(&self, first: u64, sequences: u64) -> Result<()> {
         println!("model: {sequences} sequences from seed {first}");
-        let optimised = [
-            "belay-engine",
-            "belay-workload",
-            "belay-api",
-            "jiff",
-            "jiff-core",
-            "serde_json",
-            "sha2",
-        ];
+        let optimised =
+            ["belay-engine", "belay-workload", "belay-api", "jiff", "jiff-core", "serde_json"];
 
         let mut command = self.command();
         command.args(["test", "--workspace", "--locked", "--test=model"]);

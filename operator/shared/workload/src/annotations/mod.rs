@@ -10,6 +10,8 @@ mod read;
 mod repo;
 mod settings;
 mod source;
+#[cfg(test)]
+mod tests;
 mod window;
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
@@ -52,8 +54,7 @@ pub const OWN_ANNOTATIONS: [AnnotationKey; 7] = [
 /// Whether users write the annotation of this name on a workload. An unknown name counts too, so
 /// that the operator can report a misspelt `approval`.
 pub fn is_setting(name: &str) -> bool {
-    let Ok(key) = name.parse() else { return true };
-    AnnotationKey::of_workloads().any(|setting| setting == key)
+    name.parse().ok().is_none_or(AnnotationKey::is_set_on_workloads)
 }
 
 /// Returns one of Belay's annotations on an object.

@@ -1,20 +1,19 @@
 //! Workload annotations: every valid value parses, and every invalid one is reported with its key.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue, TargetName,
     annotations::{AnnotationKey, ImageCheck, Mode, OnFailure, PauseMode},
 };
-use belay_workload::AppliedContainers;
-use belay_workload::annotations::{
+use proptest::prelude::*;
+use rstest::rstest;
+
+use super::{
     Adopt, AnnotatedWorkload, AnnotationProblem, EnabledFeatures, Hold, LiveContainer,
     ParsedAnnotations, TargetSettings, parse_annotations, target_name,
 };
-use proptest::prelude::*;
-use rstest::rstest;
+use crate::AppliedContainers;
 
 const ALL: EnabledFeatures = EnabledFeatures { image_check_skip: true };
 
