@@ -9,6 +9,7 @@ mod metadata;
 mod outside;
 mod paths;
 mod repository;
+mod suite;
 
 use std::{fmt, path::Path};
 
@@ -62,6 +63,10 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
 
     for path in repository.files().iter().filter(|path| path.starts_with(outside::WORKFLOWS)) {
         findings.extend(outside::workflow(path, &repository.text(path)?));
+    }
+
+    for path in repository.files().iter().filter(|path| path.starts_with(suite::SOURCES)) {
+        findings.extend(suite::check(path, &repository.text(path)?));
     }
 
     findings.extend(outside::dockerfile(
