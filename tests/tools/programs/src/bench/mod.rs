@@ -2,6 +2,7 @@
 
 pub mod control_plane;
 pub mod figure;
+pub mod goals;
 pub mod machine;
 pub mod meter;
 pub mod operator;
@@ -10,7 +11,5 @@ pub mod ownership;
 pub mod plugin;
 pub mod post_renderer;
 mod programs;
-#[cfg(test)]
-mod resources_tests;
 pub mod run;
 pub mod stats;

@@ -3,7 +3,10 @@
 use std::{io, process::ExitCode};
 
 use anyhow::Result;
-use belay_tools::bench::run::{FIGURES, Options, raw_folder, refuse_debug_build, run};
+use belay_tools::bench::{
+    goals::FIGURES,
+    run::{Options, raw_folder, refuse_debug_build, run},
+};
 use clap::Parser;
 
 /// Measures the figures that have a goal.

@@ -1,0 +1,390 @@
+//! Lists the figures that the benchmarks measure, each with its goal.
+
+use super::{
+    control_plane::control_plane_ready_samples,
+    figure::{Figure, Measure},
+    operator, outdated,
+    ownership::lookup_samples,
+    plugin, post_renderer,
+};
+
+/// Every figure.
+pub const FIGURES: [Figure; 58] = [
+    // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
+    Figure {
+        name: "ownership/lookup",
+        at_most: 50.0,
+        measure: Measure::Milliseconds(|| Ok(lookup_samples())),
+    },
+    // The time until a new control plane accepts pods. Its servers are installed already.
+    Figure {
+        name: "operator/control-plane-ready",
+        at_most: 10.0,
+        measure: Measure::Seconds(control_plane_ready_samples),
+    },
+    // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
+    // The renewal of the operator's Lease is not counted.
+    Figure {
+        name: "operator/rest-memory",
+        at_most: 60.0,
+        measure: Measure::Mebibytes(operator::rest_memory),
+    },
+    // The peak of resident memory while the operator adopts those targets at once. The chart's
+    // memory limit is higher.
+    Figure {
+        name: "operator/adoption-memory",
+        at_most: 128.0,
+        measure: Measure::Mebibytes(operator::adoption_memory),
+    },
+    Figure {
+        name: "operator/rest-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::rest_writes),
+    },
+    Figure {
+        name: "operator/rest-cpu",
+        at_most: 1.0,
+        measure: Measure::PerCent(operator::rest_cpu),
+    },
+    Figure {
+        name: "operator/polls-other-than-304",
+        at_most: 5.0,
+        measure: Measure::PerCent(operator::other_polls),
+    },
+    Figure {
+        name: "operator/scrape",
+        at_most: 100.0,
+        measure: Measure::Milliseconds(operator::scrape),
+    },
+    // Only groups, culling and more updates than can roll at once wait for this.
+    Figure { name: "operator/ready", at_most: 45.0, measure: Measure::Seconds(operator::ready) },
+    Figure {
+        name: "operator/can-deploy",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::can_deploy),
+    },
+    // From the start until a pending Rollback is applied. It does not wait for `ready`.
+    Figure {
+        name: "operator/can-roll-back",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::can_roll_back),
+    },
+    // The operator's CPU time per target, when one release reaches this many targets without pods.
+    Figure {
+        name: "operator/release-cpu-50",
+        at_most: 20.0,
+        measure: Measure::Milliseconds(|| operator::release_cpu(50, false)),
+    },
+    Figure {
+        name: "operator/release-cpu-300",
+        at_most: 20.0,
+        measure: Measure::Milliseconds(|| operator::release_cpu(300, false)),
+    },
+    Figure {
+        name: "operator/release-cpu-group",
+        at_most: 30.0,
+        measure: Measure::Milliseconds(|| operator::release_cpu(50, true)),
+    },
+    Figure {
+        name: "operator/restart-cpu",
+        at_most: 5.0,
+        measure: Measure::Seconds(operator::restart_cpu),
+    },
+    Figure {
+        name: "operator/restart-growth",
+        at_most: 15.0,
+        measure: Measure::Times(operator::restart_growth),
+    },
+    Figure {
+        name: "operator/webhook-to-patched",
+        at_most: 2.0,
+        measure: Measure::Seconds(operator::webhook_to_patched),
+    },
+    Figure {
+        name: "operator/deploy-to-patched",
+        at_most: 2.0,
+        measure: Measure::Seconds(operator::deploy_to_patched),
+    },
+    // From a publication to the patched Deployment, the slowest of ten. The goal is the poll
+    // interval of 60 s plus 2 s.
+    Figure {
+        name: "operator/publish-to-patched",
+        at_most: 62.0,
+        measure: Measure::Seconds(operator::publish_to_patched),
+    },
+    Figure {
+        name: "operator/pull-error-to-reverted",
+        at_most: 45.0,
+        measure: Measure::Seconds(operator::pull_error_to_reverted),
+    },
+    // 50 releases at once over 50 targets against one, from publication to healthy.
+    Figure {
+        name: "operator/fifty-at-once",
+        at_most: 1.5,
+        measure: Measure::Times(operator::fifty_at_once),
+    },
+    // How much the pause of an idle KEDA adds to the median time from a Release to healthy.
+    Figure {
+        name: "operator/pause-adds",
+        at_most: 1.0,
+        measure: Measure::Seconds(operator::pause_adds),
+    },
+    // What 1,000 ScaledObjects add to the resident memory of an operator at rest.
+    Figure {
+        name: "operator/scaled-objects-memory",
+        at_most: 10.0,
+        measure: Measure::Mebibytes(operator::scaled_objects_memory),
+    },
+    // What a policy and an AnalysisRun for each of 1,000 targets, and both drivers, add at rest.
+    Figure {
+        name: "operator/automation-memory",
+        at_most: 10.0,
+        measure: Measure::Mebibytes(operator::automation_memory),
+    },
+    // Peak memory with 100 repositories of 20,000 tags, against the same targets following GitHub.
+    Figure {
+        name: "operator/tags-memory",
+        at_most: 15.0,
+        measure: Measure::Mebibytes(operator::tags_memory),
+    },
+    // Resident memory at rest, with 1,000 targets that follow 200 fixed tags.
+    Figure {
+        name: "operator/digests-memory",
+        at_most: 60.0,
+        measure: Measure::Mebibytes(operator::digests_memory),
+    },
+    // Their requests to the registry for each tag and poll. All must be a `HEAD` of the tag.
+    Figure {
+        name: "operator/digests-requests",
+        at_most: 1.0,
+        measure: Measure::Count(operator::digests_requests),
+    },
+    // Their writes to the cluster during those polls.
+    Figure {
+        name: "operator/digests-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::digests_writes),
+    },
+    // Among them, from a push and its webhook to the patched Deployment, the slowest of ten.
+    Figure {
+        name: "operator/push-to-patched",
+        at_most: 2.0,
+        measure: Measure::Seconds(operator::push_to_patched),
+    },
+    // 3,000 tags in pages of 100, from a registry that refuses more than five pages a second.
+    Figure {
+        name: "operator/throttled-list",
+        at_most: 15.0,
+        measure: Measure::Seconds(operator::throttled_list),
+    },
+    // 1,000 targets that wait for one window.
+    Figure {
+        name: "operator/window-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::window_writes),
+    },
+    Figure {
+        name: "operator/window-start",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::window_start),
+    },
+    // The default of `maxConcurrentRollouts`.
+    Figure {
+        name: "operator/window-rollouts",
+        at_most: 10.0,
+        measure: Measure::Count(operator::window_rollouts),
+    },
+    // 1,000 targets in groups of five at rest, against the same targets without groups.
+    Figure {
+        name: "operator/groups-memory",
+        at_most: 5.0,
+        measure: Measure::Mebibytes(operator::groups_memory),
+    },
+    Figure {
+        name: "operator/groups-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::groups_writes),
+    },
+    // CPU time with one target against a bare program that does one TLS GET.
+    Figure {
+        name: "post-renderer/one-target-cpu-ratio",
+        at_most: 2.0,
+        measure: Measure::Ratio(post_renderer::one_target_cpu_ratio),
+    },
+    Figure {
+        name: "post-renderer/one-target-cpu",
+        at_most: 6.0,
+        measure: Measure::Milliseconds(post_renderer::one_target_cpu),
+    },
+    // The measurement fails if `belay` opens any connection.
+    Figure {
+        name: "post-renderer/no-target-cpu",
+        at_most: 3.0,
+        measure: Measure::Milliseconds(post_renderer::no_target_cpu),
+    },
+    // CPU time where only the release's record tells how Helm applies: a GET, a list by label and
+    // a GET of the record, against the bare program with the same requests.
+    Figure {
+        name: "post-renderer/record-evidence-cpu-ratio",
+        at_most: 2.0,
+        measure: Measure::Ratio(post_renderer::record_evidence_cpu_ratio),
+    },
+    // 10 MB, 6,000 documents, 50 targets, all edited, against a bare split and 50 GETs.
+    Figure {
+        name: "post-renderer/large-time-ratio",
+        at_most: 2.0,
+        measure: Measure::Ratio(post_renderer::large_time_ratio),
+    },
+    Figure {
+        name: "post-renderer/large-time",
+        at_most: 0.25,
+        measure: Measure::Seconds(post_renderer::large_time),
+    },
+    // Peak memory above that of an empty run, as a multiple of the input's size.
+    Figure {
+        name: "post-renderer/large-memory",
+        at_most: 3.0,
+        measure: Measure::Times(post_renderer::large_memory),
+    },
+    Figure {
+        name: "post-renderer/binary",
+        at_most: 12.0,
+        measure: Measure::Mebibytes(post_renderer::binary),
+    },
+    Figure {
+        name: "post-renderer/binary-above-bare",
+        at_most: 2.0,
+        measure: Measure::Mebibytes(post_renderer::binary_above_bare),
+    },
+    // Wall-clock time of `helm upgrade` against the same with `cat` as post-renderer.
+    Figure {
+        name: "post-renderer/helm3-upgrade-ratio",
+        at_most: 1.05,
+        measure: Measure::Ratio(post_renderer::helm3_upgrade_ratio),
+    },
+    Figure {
+        name: "post-renderer/helm4-upgrade-ratio",
+        at_most: 1.05,
+        measure: Measure::Ratio(post_renderer::helm4_upgrade_ratio),
+    },
+    // The same with 30 followed workloads. Under Helm 3, each gets a patch in every upgrade.
+    Figure {
+        name: "post-renderer/helm3-many-workloads-ratio",
+        at_most: 1.5,
+        measure: Measure::Ratio(post_renderer::helm3_many_workloads_ratio),
+    },
+    Figure {
+        name: "post-renderer/helm4-many-workloads-ratio",
+        at_most: 1.15,
+        measure: Measure::Ratio(post_renderer::helm4_many_workloads_ratio),
+    },
+    // The same with `--fields all`, on a chart of 60 objects. A controller owns a field in ten of
+    // them.
+    Figure {
+        name: "post-renderer/helm3-all-fields-ratio",
+        at_most: 1.15,
+        measure: Measure::Ratio(post_renderer::helm3_all_fields_ratio),
+    },
+    Figure {
+        name: "post-renderer/helm4-all-fields-ratio",
+        at_most: 1.15,
+        measure: Measure::Ratio(post_renderer::helm4_all_fields_ratio),
+    },
+    // What people use today. kustomize is measured on a tenth of the large stream: its time grows
+    // with the square of the documents.
+    Figure {
+        name: "post-renderer/against-kubectl-and-yq",
+        at_most: 0.2,
+        measure: Measure::Ratio(post_renderer::against_kubectl_and_yq),
+    },
+    Figure {
+        name: "post-renderer/against-yq-10mb",
+        at_most: 0.2,
+        measure: Measure::Times(post_renderer::against_yq_10mb),
+    },
+    Figure {
+        name: "post-renderer/against-kustomize",
+        at_most: 0.2,
+        measure: Measure::Times(post_renderer::against_kustomize),
+    },
+    // To the first byte, against `kubectl get` of the same ReleaseTarget.
+    Figure {
+        name: "plugin/status-first-byte-ratio",
+        at_most: 0.6,
+        measure: Measure::Ratio(plugin::status_first_byte_ratio),
+    },
+    // 1,000 targets in ten namespaces, with their Deployments.
+    Figure {
+        name: "plugin/list-of-1000",
+        at_most: 1.0,
+        measure: Measure::Seconds(plugin::list_of_1000),
+    },
+    Figure {
+        name: "plugin/dashboard-of-1000",
+        at_most: 2.0,
+        measure: Measure::Seconds(plugin::dashboard_of_1000),
+    },
+    Figure {
+        name: "plugin/outdated-against-crane",
+        at_most: 0.25,
+        measure: Measure::Times(outdated::time_against_crane),
+    },
+    Figure {
+        name: "plugin/outdated-memory",
+        at_most: 100.0,
+        measure: Measure::Mebibytes(outdated::peak_memory),
+    },
+];
+
+#[cfg(test)]
+mod tests {
+    use anyhow::{Context as _, Result, ensure};
+    use serde_json::Value;
+
+    use super::*;
+
+    /// Each figure's name and goal. A test that read `FIGURES` at run time would make rustc
+    /// generate the code of every benchmark.
+    const GOALS: [(&str, f64); FIGURES.len()] = {
+        let mut goals = [("", 0.0); FIGURES.len()];
+        let mut index = 0;
+        while index < goals.len() {
+            goals[index] = (FIGURES[index].name, FIGURES[index].at_most);
+            index += 1;
+        }
+        goals
+    };
+
+    #[test]
+    fn figures_are_named_after_an_area_and_once() {
+        let names = GOALS.map(|(name, _)| name);
+        for name in &names {
+            let area = name.split('/').next().unwrap();
+            let known = ["ownership", "post-renderer", "operator", "plugin"].contains(&area);
+            assert!(known, "{name} is in no area");
+            assert_eq!(names.iter().filter(|other| *other == name).count(), 1, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_chart_s_default_resources_cover_the_goals() -> Result<()> {
+        let figure = |name: &str| {
+            let goal = GOALS.iter().find(|(figure, _)| *figure == name);
+            goal.map(|(_, at_most)| *at_most).with_context(|| format!("no figure {name}"))
+        };
+        let mebibytes = |text: &Value| -> Result<f64> {
+            let text = text.as_str().and_then(|text| text.strip_suffix("Mi"));
+            Ok(text.context("not in Mi")?.parse()?)
+        };
+        let values: Value =
+            serde_yaml::from_str(include_str!("../../../../../charts/belay/values.yaml"))?;
+        let resources = &values["resources"];
+        ensure!(mebibytes(&resources["requests"]["memory"])? >= figure("operator/rest-memory")?);
+        // The kernel kills a container that reaches its limit.
+        let limit = mebibytes(&resources["limits"]["memory"])?;
+        ensure!(limit >= 1.5 * figure("operator/adoption-memory")?, "{limit}");
+        let rest = figure("operator/rest-cpu")? / 100.0;
+        assert_eq!(resources["requests"]["cpu"], format!("{}m", rest * 1000.0));
+        Ok(())
+    }
+}
