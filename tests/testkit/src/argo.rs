@@ -69,20 +69,27 @@ fn schemaless_crd(kind: &str) -> Value {
     })
 }
 
-/// Starts the Argo Rollouts controller for analysis only, with its own CRDs. Dropping it stops it.
-pub async fn rollouts(cluster: &Cluster) -> Result<Process, TestbedError> {
-    let mut crds = crds(cluster, Component::ArgoRollouts)?;
-    crds.retain(|crd| ANALYSIS_KINDS.contains(&&*crd.spec.names.kind));
-    cluster.apply_crds(&crds).await?;
+/// The controller of Argo Rollouts. Dropping it stops it.
+pub struct ArgoRollouts {
+    _process: Process,
+}
 
-    let mut command = Command::new(cluster.components().binary(Binary::RolloutsController)?);
-    command.arg("--kubeconfig").arg(cluster.admin_kubeconfig());
-    command.args(["--controllers=analysis", "--leader-elect=false"]);
-    command.args([
-        format!("--healthzPort={}", free_port()?),
-        format!("--metricsPort={}", free_port()?),
-    ]);
-    cluster.run().spawn("rollouts-controller", command)
+impl ArgoRollouts {
+    /// Starts it for analysis only, with its own CRDs.
+    pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
+        let mut crds = crds(cluster, Component::ArgoRollouts)?;
+        crds.retain(|crd| ANALYSIS_KINDS.contains(&&*crd.spec.names.kind));
+        cluster.apply_crds(&crds).await?;
+
+        let mut command = Command::new(cluster.components().binary(Binary::RolloutsController)?);
+        command.arg("--kubeconfig").arg(cluster.admin_kubeconfig());
+        command.args(["--controllers=analysis", "--leader-elect=false"]);
+        command.args([
+            format!("--healthzPort={}", free_port()?),
+            format!("--metricsPort={}", free_port()?),
+        ]);
+        Ok(Self { _process: cluster.run().spawn("rollouts-controller", command)? })
+    }
 }
 
 /// Argo CD's API server, repository server and application controller. Dropping it stops them.

@@ -38,7 +38,7 @@ async fn settled(
 #[tokio::test]
 async fn argo_rollouts_ends_belays_runs_as_recorded() -> Result<()> {
     let bed = Bed::apart("rollouts").await?;
-    let _controller = argo::rollouts(bed.world.cluster).await?;
+    let _controller = argo::ArgoRollouts::start(bed.world.cluster).await?;
     let reply =
         Reply::Answer { status: 200, headers: Vec::new(), body: r#"{"rate":3}"#.to_owned() };
     bed.github.script(Matching::path("/rate"), Times::Always, reply)?;

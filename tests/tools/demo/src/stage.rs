@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_components::{Binary, Components};
 use belay_testkit::{
-    Cluster, argo,
+    Cluster,
+    argo::ArgoRollouts,
     cluster::Options as ClusterOptions,
     dev_cluster,
     github::{GitHub, LimitSettings, Rights, command::URL_VARIABLE},
     helms::{self, Major, WEB, suite},
     keda::Keda,
     operator::{HostedOperator, Installation},
-    process::Process,
     programs::beside_test,
     registry::Registry,
     wait,
@@ -41,7 +41,7 @@ pub(super) struct Stage {
     // Fields drop in order, so the operator stops before the servers that it uses.
     operator: HostedOperator<'static>,
     _keda: Option<Keda>,
-    _rollouts: Option<Process>,
+    _rollouts: Option<ArgoRollouts>,
     pub(super) registry: Registry,
     pub(super) github: GitHub,
     pub(super) cluster: &'static Cluster,
@@ -112,7 +112,7 @@ impl Stage {
         });
         let rollouts = if options.rollouts {
             values["analysis"] = json!({ "enabled": true });
-            Some(argo::rollouts(cluster).await?)
+            Some(ArgoRollouts::start(cluster).await?)
         } else {
             None
         };
