@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper of a test fails as the test does")]
 
-#[path = "github/support.rs"]
+#[path = "mocks/github/support.rs"]
 mod support;
 
 use std::{collections::BTreeSet, sync::LazyLock};

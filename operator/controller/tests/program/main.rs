@@ -5,6 +5,7 @@
     reason = "helpers fail the test they are called from, like the tests themselves"
 )]
 
+mod admin;
 mod explain;
 mod replay;
 mod run;

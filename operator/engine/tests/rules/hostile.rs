@@ -13,6 +13,7 @@ use belay_engine::{
     settings::Settings,
 };
 use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::case::{Case, Fate, HOUR, at, image, name_of};
@@ -251,14 +252,13 @@ proptest! {
         corruptions in vec(any::<(Index, Index, bool)>(), 1..8),
         later in prop_oneof![Just(0_i64), Just(61), Just(700), Just(100_000), Just(-50_000)],
     ) {
-        let document = SITUATIONS.with(|all| situation.get(all).clone());
-        let mut observed: Observed = serde_json::from_value(document.clone()).unwrap();
-        let mut document = document;
+        let mut document = SITUATIONS.with(|all| situation.get(all).clone());
+        let mut observed = Observed::deserialize(&document).unwrap();
         for corruption in &corruptions {
             let mut next = document.clone();
             corrupt(&mut next, corruption);
             // Skip changes that do not deserialize.
-            if let Ok(read) = serde_json::from_value(next.clone()) {
+            if let Ok(read) = Observed::deserialize(&next) {
                 document = next;
                 observed = read;
             }

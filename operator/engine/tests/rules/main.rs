@@ -26,6 +26,7 @@ mod forward;
 mod helm_upgrade;
 mod hold;
 mod hostile;
+mod judge;
 mod keda;
 mod migration;
 mod news;

@@ -9,6 +9,7 @@ use belay_engine::{
     settings::Settings,
 };
 use rstest::rstest;
+use serde::Deserialize as _;
 
 use crate::{
     case::{Case, at, name_of},
@@ -184,8 +185,8 @@ fn a_debug_page_from_before_pauses_existed_still_replays() {
         assert!(settings.as_object_mut().unwrap().remove(key).is_some(), "{key}");
     }
     assert!(settings["windows"].as_object_mut().unwrap().remove("pauseProof").is_some());
-    let facts: Observed = serde_json::from_value(facts).unwrap();
-    let settings: Settings = serde_json::from_value(settings).unwrap();
+    let facts = Observed::deserialize(&facts).unwrap();
+    let settings = Settings::deserialize(&settings).unwrap();
     assert_eq!(settings.timings.pause_proof_timeout, Duration::from_secs(30));
     assert_eq!(plan(&facts, &settings, at(case.now)), case.plan());
 }

@@ -9,7 +9,7 @@ use belay_testkit::github::{
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::support::{Answer, client, jwt, send, sign};
+use super::support::{Answer, client, jwt, send, sign};
 
 struct World {
     github: GitHub,

@@ -1,8 +1,6 @@
 //! Verdicts on rollouts. Each case replays status updates as the real controllers write them,
 //! including sequences that other tools have misjudged.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod containers;
 mod kinds;
 mod samples;
@@ -17,7 +15,7 @@ use belay_engine::{
 };
 use rstest::rstest;
 
-use crate::samples::{
+use self::samples::{
     COMPLETE, GAVE_UP, at, crashing, numbers, pod, progressing, ready, replay, terms, unobserved,
     waiting, with_pods,
 };

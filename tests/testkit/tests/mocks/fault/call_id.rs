@@ -3,7 +3,7 @@
 use belay_testkit::fault::{CallId, Target};
 use rstest::rstest;
 
-use crate::support::{get, id, request};
+use super::support::{get, id, request};
 
 #[rstest]
 // Core group

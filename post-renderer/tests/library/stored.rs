@@ -16,9 +16,9 @@ use belay_workload::UpgradeMark;
 use rstest::rstest;
 use serde_json::Value;
 
-const FIELD_COMMENTS: &str = include_str!("../../tests/compatibility/helm/58a6917.json");
-const IMAGE_COMMENTS: &str = include_str!("../../tests/compatibility/helm/2d0a3fd.json");
-const MARKED: &str = include_str!("../../tests/compatibility/helm/528336a.json");
+const FIELD_COMMENTS: &str = include_str!("../../../tests/compatibility/helm/58a6917.json");
+const IMAGE_COMMENTS: &str = include_str!("../../../tests/compatibility/helm/2d0a3fd.json");
+const MARKED: &str = include_str!("../../../tests/compatibility/helm/528336a.json");
 
 const LEVEL: &str = r#".spec.template.spec.containers[name="app"].env[name="LEVEL"].value"#;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use belay_operator::admin::{Access, ConnectionLimits, Hung, NotReady};
 use rstest::rstest;
 
-use crate::support::{LARGE, Server};
+use super::support::{LARGE, Server};
 
 #[tokio::test]
 async fn health_is_a_status_and_one_sentence() {

@@ -4,7 +4,7 @@ use belay_testkit::github::{Base, CommitState, DeploymentState, GitHub, NewRelea
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::support::{Answer, client, send};
+use super::support::{Answer, client, send};
 
 const REPO: &str = "acme/web";
 

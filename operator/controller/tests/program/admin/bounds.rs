@@ -6,7 +6,7 @@ use belay_operator::admin::ConnectionLimits;
 use belay_testkit::wait;
 use rstest::rstest;
 
-use crate::support::{Server, TIMEOUT};
+use super::support::{Server, TIMEOUT};
 
 const SHORT_BOUNDS: ConnectionLimits = ConnectionLimits {
     head_timeout: Duration::from_millis(100),

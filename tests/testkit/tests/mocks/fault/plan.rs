@@ -4,7 +4,7 @@ use belay_testkit::fault::{Answer, Calls, End, Fault, FaultPlan, Nth, PatchKind,
 use http::StatusCode;
 use rstest::rstest;
 
-use crate::support::{Fake, applies, apply, get, id, request, try_call};
+use super::support::{Fake, applies, apply, get, id, request, try_call};
 
 fn refusal() -> Fault {
     Fault::Answer(Answer::new(StatusCode::SERVICE_UNAVAILABLE))

@@ -7,7 +7,7 @@ use belay_engine::judge::{
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::samples::{at, numbers, replay, terms, with_pods};
+use super::samples::{at, numbers, replay, terms, with_pods};
 
 /// Builds a pod created at second 1. Its container `app` has a liveness probe and these status
 /// fields.

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use belay_testkit::github::GitHub;
 
-use crate::support::{client, send};
+use super::support::{client, send};
 
 #[tokio::test]
 async fn the_command_publishes_a_release_once() {

@@ -7,7 +7,7 @@ use belay_engine::{
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
-use crate::samples::{at, crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
+use super::samples::{at, crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
 
 /// Builds a StatefulSet whose spec asks for three replicas.
 fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> RolloutFacts {

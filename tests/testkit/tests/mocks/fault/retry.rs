@@ -11,7 +11,7 @@ use kube::{
 };
 use tower::{Layer as _, ServiceBuilder, retry::RetryLayer};
 
-use crate::support::{Fake, Server};
+use super::support::{Fake, Server};
 
 fn unavailable() -> Answer {
     Answer::kubernetes(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", "try later")

@@ -6,7 +6,7 @@ use http::{Request, StatusCode};
 use rstest::rstest;
 use tower::{Layer as _, Service as _};
 
-use crate::support::{Fake, OBJECT, applies, apply, get, request, try_call};
+use super::support::{Fake, OBJECT, applies, apply, get, request, try_call};
 
 #[test]
 fn a_run_reads_as_one_line_per_call() {

@@ -20,7 +20,7 @@ use serde_json::json;
 use tokio::sync::Notify;
 use tower::{Layer as _, Service as _};
 
-use crate::support::{Fake, Server, applies, apply, endless, get, in_time, try_call};
+use super::support::{Fake, Server, applies, apply, endless, get, in_time, try_call};
 
 /// A process that makes three calls and exits.
 async fn operator(client: Client) -> kube::Result<()> {

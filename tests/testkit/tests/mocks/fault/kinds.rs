@@ -16,7 +16,7 @@ use rstest::rstest;
 use serde_json::json;
 use tower::{Layer as _, Service as _, ServiceExt as _};
 
-use crate::support::{Fake, OBJECT, Server, get, in_time};
+use super::support::{Fake, OBJECT, Server, get, in_time};
 
 /// What the caller sees.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth, Relay};
 use http::StatusCode;
 use rstest::rstest;
 
-use crate::support::{OBJECT, Server, in_time};
+use super::support::{OBJECT, Server, in_time};
 
 /// A server, a plan, and a relay between its clients and the server.
 async fn behind_a_relay() -> (Server, FaultPlan, Relay) {

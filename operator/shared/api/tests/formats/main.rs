@@ -1,0 +1,4 @@
+//! Tests how objects and values are written as JSON.
+
+mod objects;
+mod spellings;

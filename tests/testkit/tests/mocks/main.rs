@@ -1,0 +1,4 @@
+//! Tests of the mocks that need no control plane.
+
+mod fault;
+mod github;
