@@ -277,10 +277,15 @@ pub fn find_long(name: &str, scope: Scope) -> Option<&'static Flag> {
 pub fn find_short(name: u8, scope: Scope) -> Option<&'static Flag> {
     // Indexed by the letter, because this may run for every letter of the command line.
     static BY_LETTER: LazyLock<Vec<Vec<&Flag>>> = LazyLock::new(|| {
-        let named = |letter| FLAGS.iter().filter(|flag| flag.short == Some(letter)).collect();
-        ('\0'..='z').map(named).collect()
+        let mut by_letter = vec![Vec::new(); 256];
+        for flag in FLAGS {
+            if let Some(letter) = flag.short {
+                by_letter[letter as usize].push(flag);
+            }
+        }
+        by_letter
     });
-    BY_LETTER.get(usize::from(name))?.iter().find(|flag| flag.is_known_to(scope)).copied()
+    BY_LETTER[usize::from(name)].iter().find(|flag| flag.is_known_to(scope)).copied()
 }
 
 #[cfg(test)]
