@@ -18,8 +18,12 @@ const SHORT_BOUNDS: ConnectionLimits = ConnectionLimits {
 #[case::nothing("")]
 #[case::half_a_line("GET /heal")]
 #[case::half_a_head("GET /healthz HTTP/1.1\r\nhost: test\r\n")]
+#[case::not_http("hello\r\n\r\n")]
+#[case::unknown_version("GET /healthz HTTP/9.9\r\n\r\n")]
+#[case::invalid_length("GET /healthz HTTP/1.1\r\ncontent-length: x\r\n\r\n")]
+#[case::tls_handshake("\u{16}\u{3}\u{1}\u{2}")]
 #[tokio::test]
-async fn a_slow_request_is_given_up(#[case] sent: &str) {
+async fn a_slow_or_malformed_request_ends_only_its_own_connection(#[case] sent: &str) {
     let server = Server::health(SHORT_BOUNDS).await;
     let mut client = server.connect().await;
     client.send(sent).await;
@@ -56,21 +60,6 @@ async fn a_long_path_is_refused() {
     let server = Server::health(ConnectionLimits::default()).await;
     let answer = server.get(&format!("/{}", "a".repeat(20_000))).await;
     assert!([414, 431].contains(&answer.status), "{answer:?}");
-}
-
-#[rstest]
-#[case("hello\r\n\r\n")]
-#[case("GET /healthz HTTP/9.9\r\n\r\n")]
-#[case("GET /healthz HTTP/1.1\r\ncontent-length: x\r\n\r\n")]
-#[case("\u{16}\u{3}\u{1}\u{2}")]
-#[tokio::test]
-async fn input_that_is_not_http_does_no_harm(#[case] sent: &str) {
-    let server = Server::health(SHORT_BOUNDS).await;
-    let mut client = server.connect().await;
-    client.send(sent).await;
-    let rest = client.rest().await;
-    assert!(!rest.contains("200 OK"), "{rest}");
-    assert_eq!(server.get("/healthz").await.status, 200);
 }
 
 #[tokio::test]
