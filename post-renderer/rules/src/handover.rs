@@ -95,8 +95,6 @@ fn patch_entry(
     let entry_path = PointerBuf::from_tokens(["metadata", "managedFields", &index.to_string()]);
     let fields_path = entry_path.with_trailing_token("fieldsV1");
     let mut fields = entry["fieldsV1"].clone();
-    // A JSON patch can add an annotation only to an entry that already has a map of them.
-    let has_annotations = fields["f:metadata"]["f:annotations"].is_object();
 
     let mut changes = Vec::new();
     for part in parts {
@@ -106,6 +104,8 @@ fn patch_entry(
             HandedPart::PutBack(_) => is_helm && entry["operation"] == "Apply",
             _ => false,
         };
+        // A JSON patch can add an annotation only to an entry that still has a map of them.
+        let has_annotations = fields["f:metadata"]["f:annotations"].is_object();
         if is_new_owner && has_annotations {
             let path = fields_path.concat(&PointerBuf::from_tokens(&keys));
             changes.push(PatchOperation::Add(AddOperation { path, value: json!({}) }));
@@ -183,6 +183,22 @@ mod tests {
                 remove(&format!("{pod}/f:initContainers")),
             ]
         );
+    }
+
+    #[test]
+    fn the_patch_adds_nothing_to_a_map_that_it_has_removed() {
+        let spec = json!({ "f:replicas": {} });
+        let fields =
+            json!({ "f:metadata": { "f:annotations": { "f:range": {} } }, "f:spec": spec });
+        let entry = json!({ "manager": "belay-operator", "fieldsV1": fields });
+        let mut live = json!({ "metadata": { "managedFields": [entry] } });
+        let parts = [HandedPart::Setting("range".to_owned()), HandedPart::Mark("mark".to_owned())];
+
+        let operations = patch(&live, WorkloadKind::Deployment, &parts, &Settings::default());
+
+        let operations: json_patch::Patch = serde_json::from_value(operations.into()).unwrap();
+        json_patch::patch(&mut live, &operations).unwrap();
+        assert_eq!(live["metadata"]["managedFields"][0]["fieldsV1"], json!({ "f:spec": spec }));
     }
 
     /// Users see this text in a `kubectl patch` command.
