@@ -18,8 +18,8 @@ use crate::{
     report::Report,
 };
 
-/// A controller may reorder `managedFields` between the read and the patch, which then fails.
-const HANDOVER_ATTEMPTS: usize = 3;
+/// How often a failed edit of `managedFields` is tried again although the workload has not changed.
+const HANDOVER_RETRIES: usize = 2;
 
 pub(super) fn carry_out(
     run: &Run<'_>,
@@ -88,7 +88,8 @@ async fn hand_over(
     let purposes: Vec<_> = parts.iter().map(ToString::to_string).collect();
     let purpose = purposes.join(" and ");
 
-    let mut attempts = 0;
+    let mut last_version = None;
+    let mut retries = 0;
     loop {
         let workload = match cluster.read_workload(key, &run.context.cli.annotation_prefix).await {
             Ok(workload) => workload,
@@ -115,8 +116,16 @@ async fn hand_over(
             return Ok(());
         };
 
-        attempts += 1;
-        if attempts == HANDOVER_ATTEMPTS {
+        // The API server sorts `managedFields` by time, so any other write can move the entries and
+        // make the patch fail. A retry after such a write does not count. `--timeout` still ends
+        // the run if the writes never stop.
+        let version = Some(live.value["metadata"]["resourceVersion"].clone());
+        if version == last_version {
+            retries += 1;
+        }
+        last_version = version;
+
+        if retries == HANDOVER_RETRIES {
             let command = key.patch_command("json", &patch, &run.settings);
             return Err(WriteError::Patch { workload: key.to_string(), purpose, cause, command });
         }

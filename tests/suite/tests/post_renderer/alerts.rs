@@ -40,9 +40,7 @@ impl StandIn {
         web["metadata"]["annotations"]["belay.dev/release"] = "web-1".into();
         let server = FakeServer::answering(Answer::json("200 OK", &web)).await?;
         let folder = tempfile::tempdir()?;
-        // A file that this process had open for writing could still be busy in a forked child.
-        let mut copy = Command::new("cp");
-        assert!(copy.arg("/bin/sh").arg(folder.path().join("helm")).status().await?.success());
+        runs::shell_named_helm(folder.path()).await?;
         let script = format!(
             "if [ \"$1\" = --help ]; then {help}; exit; fi\n{first}\n\
              (exec \"$BELAY\" < in.yaml 2> own.log)\nexit $?\n"

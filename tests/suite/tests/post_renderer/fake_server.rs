@@ -15,7 +15,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional},
+    io::{AsyncReadExt as _, AsyncWriteExt as _, copy, copy_bidirectional, sink},
     net::{TcpListener, TcpStream},
     task::JoinHandle,
     time::timeout,
@@ -194,6 +194,8 @@ async fn serve(mut stream: TcpStream, script: &Script, seen: &Seen) -> io::Resul
         Answer::Bytes(bytes) => {
             stream.write_all(&bytes).await?;
             stream.shutdown().await?;
+            // Closing before a request's body has been read would reset the connection.
+            copy(&mut stream, &mut sink()).await?;
         }
         Answer::Stall(bytes) => {
             stream.write_all(&bytes).await?;

@@ -10,6 +10,7 @@ mod errors;
 mod fake_server;
 mod fields;
 mod guide;
+mod handover;
 mod helm_flags;
 mod hostile;
 mod hostile_input;

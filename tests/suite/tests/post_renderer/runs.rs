@@ -83,7 +83,20 @@ impl Belay {
     /// `belay` without arguments, reading [`WEB_MANIFEST`].
     pub(crate) fn new() -> Result<Self> {
         let home = tempfile::tempdir().context("make a home")?;
-        let mut command = Command::new(helms::belay()?);
+        Ok(Self::started_by(Command::new(helms::belay()?), home))
+    }
+
+    /// Like `new`, but as the child of what looks like `helm upgrade web`. Arguments go to Helm.
+    pub(crate) async fn in_upgrade() -> Result<Self> {
+        let home = tempfile::tempdir().context("make a home")?;
+        fs::write(home.path().join("upgrade"), "(exec \"$BELAY\")\nexit $?\n")?;
+
+        let mut helm = Command::new(shell_named_helm(home.path()).await?);
+        helm.args(["upgrade", helms::WEB, "./chart"]);
+        Ok(Self::started_by(helm, home).env("BELAY", helms::belay()?))
+    }
+
+    fn started_by(mut command: Command, home: TempDir) -> Self {
         command
             .env_clear()
             .env("BELAY_QUIET", "true")
@@ -94,7 +107,7 @@ impl Belay {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true);
-        Ok(Self { command, input: Some(WEB_MANIFEST.into()), home })
+        Self { command, input: Some(WEB_MANIFEST.into()), home }
     }
 
     /// Like `new`, with this server and namespace.
@@ -394,6 +407,15 @@ pub(crate) fn script(folder: &Path, lines: &str) -> Result<PathBuf> {
     let path = folder.join("script");
     fs::write(&path, format!("#!/bin/sh\n{lines}\n")).context("write a script")?;
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).context("make it executable")?;
+    Ok(path)
+}
+
+/// Copies a shell to the file `helm`. It takes Helm's command for the name of a script.
+pub(crate) async fn shell_named_helm(folder: &Path) -> Result<PathBuf> {
+    let path = folder.join("helm");
+    // A file that this process had open for writing could still be busy in a forked child.
+    let status = Command::new("cp").arg("/bin/sh").arg(&path).status().await?;
+    anyhow::ensure!(status.success(), "cp ended with {status}");
     Ok(path)
 }
 
