@@ -125,7 +125,7 @@ async fn hand_over(
         }
         last_version = version;
 
-        if retries == HANDOVER_RETRIES {
+        if !run.context.is_writing() || retries == HANDOVER_RETRIES {
             let command = key.patch_command("json", &patch, &run.settings);
             return Err(WriteError::Patch { workload: key.to_string(), purpose, cause, command });
         }
