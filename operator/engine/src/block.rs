@@ -25,7 +25,7 @@ const MAX_LENGTH: usize = 4096;
 pub const MIGRATION_ORDINAL: i64 = 0;
 
 /// Refuses the versions above `to`, up to and including `from`, that existed when `from` was
-/// abandoned. The block of a digest refuses only that digest.
+/// abandoned. The block of a digest or a commit refuses only that one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Block {
@@ -90,7 +90,7 @@ pub struct InvalidBlock(#[source] Option<serde_json::Error>);
 
 impl BlockBound {
     pub fn rank(&self, pattern: &TagPattern) -> Rank {
-        Rank::from_tag(&self.tag, pattern, self.published)
+        Rank::from_tag(&self.tag, pattern, self.published).without_commit(pattern)
     }
 }
 
@@ -183,27 +183,36 @@ impl Block {
         }
     }
 
+    /// Whether `tag` names the abandoned version. A person may call an image `4.3.0` that its
+    /// release calls `v4.3.0`.
+    pub(crate) fn is_for(&self, tag: &str) -> bool {
+        without_v(tag) == without_v(&self.from.tag)
+    }
+
     /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix
     /// published after `from` was abandoned. A version that cannot be compared with `from` does not
     /// count as above it.
     pub fn covers(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
-        if tag == self.from.tag {
+        if self.except.iter().any(|healthy| *healthy == tag) {
+            return false;
+        }
+        if self.is_for(tag) {
             return true;
         }
-        // Digests have no order, so a digest is never within a blocked range.
-        if rank.digest.is_some() || self.from.tag.is_digest() {
+
+        // Digests and commits have no order, so no version lies between two of them.
+        let upper_end = self.up_to.as_ref().unwrap_or(&self.from).rank(pattern);
+        if rank.digest.is_some() || self.from.tag.is_digest() || upper_end.has_no_order() {
             return false;
         }
         let Some(to) = &self.to else { return false };
-        let is_exception = self.except.iter().any(|healthy| *healthy == tag);
-        if tag == to.tag || is_exception || self.is_hotfix(rank, pattern) {
+        if tag == to.tag || self.is_hotfix(rank, pattern) {
             return false;
         }
 
         // The tests are negated so that a version which cannot be compared with an end stays
         // blocked.
         let lower_end = to.rank(pattern);
-        let upper_end = self.up_to.as_ref().unwrap_or(&self.from).rank(pattern);
         !rank.is_above(&upper_end)
             && !rank.is_below(&lower_end)
             && rank.compare(&lower_end) != Some(Ordering::Equal)
@@ -230,6 +239,11 @@ impl Block {
                 && !own.is_prerelease()
         })
     }
+}
+
+fn without_v(tag: &str) -> &str {
+    let numbers = tag.strip_prefix('v');
+    numbers.filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit())).unwrap_or(tag)
 }
 
 #[cfg(test)]
@@ -264,6 +278,7 @@ mod tests {
 
     #[rstest]
     #[case::abandoned_version("v2.0.0", None, true)]
+    #[case::the_tag_of_its_image("2.0.0", Some(99), true)]
     #[case::between("v1.9.3", None, true)]
     #[case::just_above_the_destination("v1.9.3-rc.1", None, true)]
     #[case::destination("v1.9.2", None, false)]

@@ -20,7 +20,7 @@ use crate::{
 
 /// What a target wants to read from its source.
 pub(crate) enum SourceRequest {
-    /// The target has no workload, or invalid annotations.
+    /// The target has no workload, has invalid annotations, or is in the mode `manual`.
     None,
     /// The administrator's rules do not allow the target to use its registry.
     NotAllowed,

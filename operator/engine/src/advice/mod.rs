@@ -28,6 +28,10 @@ pub const PUBLISH_AND_ALLOW: NextStep = NextStep::Publish(
     "publish a release that corrects the cause; after two rollbacks within 24 hours, it will wait \
      until a person allows it with `resume --allow`",
 );
+/// The same in the mode `manual`, where publishing deploys nothing.
+const DEPLOY_A_FIX: NextStep = NextStep::Publish(
+    "push an image that corrects the cause, and name it with `kubectl release deploy`",
+);
 /// The step to give in place of a rollback, if there is no Release to roll back to.
 pub const NO_DESTINATION: NextStep = NextStep::Publish(
     "no Release is left to go back to: publish a release that corrects the cause",

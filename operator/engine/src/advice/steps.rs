@@ -11,7 +11,10 @@ use belay_api::{
     target::{Attention, CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
 
-use super::{Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion, remedy};
+use super::{
+    DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
+    remedy,
+};
 use crate::history::{excuse, is_proven, reason, tag};
 
 /// What the next steps for one target depend on.
@@ -26,6 +29,8 @@ pub struct Adviser<'a> {
     pub has_window: bool,
     /// Whether the next update needs a person, because two were rolled back within a day.
     pub is_breaker_open: bool,
+    /// Whether the target is in the mode `manual`.
+    pub is_manual: bool,
 }
 
 /// The advice for one target, after [`Adviser::make_safe`] has checked it.
@@ -96,8 +101,10 @@ impl Adviser<'_> {
             next.retain(|step| !step.asks_to_publish());
             next.splice(..0, steps);
         }
-        for step in &mut next {
-            if self.is_breaker_open && step.asks_to_publish() {
+        for step in next.iter_mut().filter(|step| step.asks_to_publish()) {
+            if self.is_manual {
+                *step = DEPLOY_A_FIX.into();
+            } else if self.is_breaker_open {
                 *step = PUBLISH_AND_ALLOW.into();
             }
         }

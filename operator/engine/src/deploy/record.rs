@@ -4,6 +4,7 @@ use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::numbers::version_of;
 use crate::{
     annotations::annotation,
     history::{activations, last_activation},
@@ -29,6 +30,23 @@ pub struct Chosen {
     pub counts_as: Option<OrdinaryTags>,
     /// The highest version that a rollback from this one blocks too. See [`crate::block::Block`].
     pub blocks_up_to: VersionId,
+    /// Whether the version that it counts as had been released. Belay 0.3.0 did not record that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<OrdinaryRelease>,
+    /// The version that Belay 0.3.0 counted it as by mistake. `counts_as` is corrected then.
+    #[serde(skip)]
+    pub(crate) miscounted_as: Option<Version>,
+}
+
+/// Whether 1.5.0 existed when a person chose a tag such as `1.5.0-pr12`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OrdinaryRelease {
+    /// The tag may be a fix on top of that release, so the release must not replace it.
+    Existed,
+    /// The tag is a preview, and the release replaces it.
+    Missing,
+    #[serde(other)]
+    Unknown,
 }
 
 /// The tags that a chosen version would have if it were an ordinary release. If `1.4.2-hotfix`
@@ -67,15 +85,29 @@ impl Chosen {
         activations(release).is_empty() || self.run(release).is_some()
     }
 
+    /// Whether the release that it counts as did not exist yet.
+    pub(crate) fn is_preview(&self) -> bool {
+        self.release == Some(OrdinaryRelease::Missing)
+    }
+
     /// Where a tag of another kind sorts: above the version that it counts as and above earlier
-    /// choices, but below the next patch. For that, the request's time becomes one more number.
+    /// choices, but below the next patch. For that, the request's time becomes one more number. A
+    /// preview sorts below its release instead.
     pub(crate) fn rank(&self, pattern: &TagPattern) -> Option<Rank> {
-        let tags = self.counts_as.as_ref()?;
-        let tag = tags.release_tag.as_ref().unwrap_or(&tags.image_tag);
-        let TagParts { prefix, numbers, .. } =
+        let tag = self.counts_as.as_ref()?.tag();
+        let Some(counted) = version_of(tag, pattern) else { return Some(Rank::default()) };
+
+        let TagParts { prefix, numbers, suffix } =
             TagParts::parse(pattern.version_of(tag).unwrap_or(tag))?;
-        let version = Version::find(&format!("{prefix}{numbers}.{}", self.time.as_second()))?;
-        Some(Rank { version: Some(version), ..Rank::default() })
+        let stage = if counted.is_prerelease() {
+            suffix
+        } else if self.is_preview() {
+            "-alpha"
+        } else {
+            ""
+        };
+        let version = Version::find(&format!("{prefix}{numbers}{stage}.{}", self.time.as_second()));
+        Some(Rank { version, ..Rank::default() })
     }
 }
 
@@ -98,6 +130,11 @@ impl OrdinaryTags {
             release_tag: running.release_tag.map(renumber),
             image_tag: renumber(running.image_tag.unwrap_or("latest")),
         }
+    }
+
+    /// The release's tag, or else the image's.
+    pub(crate) fn tag(&self) -> &str {
+        self.release_tag.as_ref().unwrap_or(&self.image_tag)
     }
 
     pub(crate) fn as_running(&self) -> RunningImage<'_> {

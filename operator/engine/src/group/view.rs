@@ -152,6 +152,7 @@ fn find_disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>
         // These annotations decide which version a member chooses.
         let agreement = [
             (AnnotationKey::Repo, other.repo == first.repo),
+            (AnnotationKey::Mode, other.is_manual == first.is_manual),
             (AnnotationKey::Range, other.range == first.range),
             (AnnotationKey::Prereleases, other.prereleases == first.prereleases),
             (AnnotationKey::TagPattern, other.tag_pattern == first.tag_pattern),

@@ -24,6 +24,9 @@ const FULL_COMMIT_LENGTH: usize = 40;
 const SHORT_COMMIT_LENGTH: usize = 7;
 /// The longest text that [`label`] returns.
 const MAX_LABEL_LENGTH: usize = 140;
+/// The type of a revision that was recorded from the running image, because no published release
+/// matched that image.
+pub(crate) const FROM_IMAGE: &str = "container_image";
 
 pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()
@@ -96,6 +99,12 @@ pub fn first_image(release: &Release) -> Option<&str> {
 
 pub fn activations(release: &Release) -> &[Activation] {
     release.status.as_ref().map(|status| status.activations.as_slice()).unwrap_or_default()
+}
+
+/// Whether the Release's tag is that of its image, and not that of a release on GitHub.
+pub(crate) fn is_named_after_image(release: &Release) -> bool {
+    let revisions = &release.config().revisions;
+    revisions.iter().any(|revision| revision.type_.as_deref() == Some(FROM_IMAGE))
 }
 
 pub fn last_activation(release: &Release) -> Option<&Activation> {

@@ -75,6 +75,17 @@ pub fn foresee_rollback<'a>(
     Ok(RollbackForecast::new(Some(from), to, &target.destinations(from)))
 }
 
+/// Whether a Rollback from the Release `from` to `to` would block the version that it leaves.
+pub fn foresee_block(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    from: &Release,
+    to: &Release,
+) -> bool {
+    Target::new(observed, settings, now).is_ok_and(|target| target.is_step_back(from, to))
+}
+
 /// The gate at which a version would still wait after its approval, and why. `None` if there is
 /// none, and also if no prediction is possible, as when a fact is unknown, Belay does not follow
 /// the workload, or the version has no Release.
@@ -121,9 +132,11 @@ pub fn foresee_deploy(
     let target =
         Target::new(observed, settings, now).map_err(|why| Refusal::other(why.to_string()))?;
     let (rollout, _) = record::record(&target, &mut Findings::default());
+    let is_new = target.active.is_none() && !target.workload.rollout.is_settled();
+    let first_rollout = is_new.then_some("the workload's rollout must first finish or fail");
     Ok(DeployForecast {
         choice: Choice::new(&target, typed)?,
-        wait: decide::why_in_flight(&target, &rollout),
+        wait: decide::why_in_flight(&target, &rollout).or(first_rollout),
     })
 }
 

@@ -11,11 +11,11 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, common::objects::FROM_IMAGE, findings::Findings, target_view::Target};
+use super::{Step, findings::Findings, target_view::Target};
 use crate::{
     deploy::Chosen,
     digests::Digests,
-    history::{APPLICATION_REVISION, Began, Cause, causes_annotation},
+    history::{APPLICATION_REVISION, Began, Cause, FROM_IMAGE, causes_annotation},
     image::ImageRef,
 };
 

@@ -11,8 +11,9 @@ use belay_api::{Release, limits::clip, target::Note};
 use super::{
     Step, approval,
     common::cleanup::{DEFAULT_RELEASES, parse_limit, releases_to_keep},
+    deploy,
     findings::Findings,
-    target_view::Target,
+    target_view::{CLIENT_SIDE_APPLY, Target},
 };
 use crate::{
     history::{is_proven, is_same, last_activation, name, tag, version},
@@ -38,12 +39,20 @@ pub(super) fn delete_next(
     let tried_count =
         LazyCell::new(|| target.releases().filter(|release| was_tried(target, release)).count());
 
+    // Without its Release, applying an unchanged file again would look like a person's rollback.
+    let of_files = LazyCell::new(|| {
+        ["kubectl", CLIENT_SIDE_APPLY].map(|manager| target.release_of_file(manager))
+    });
+    let requested = LazyCell::new(|| deploy::accepted_candidate(target));
+
     let is_needed = |release: &Release| {
         // Releases that were never tried, such as requests for approval, must not push one that was
         // tried over the limit.
         (was_tried(target, release) && *tried_count <= releases_to_keep(limit))
             || upcoming_releases.iter().any(|upcoming| upcoming == name(release))
             || destinations.iter().flatten().any(|destination| is_same(destination, release))
+            || of_files.iter().flatten().any(|of_file| is_same(of_file, release))
+            || requested.as_ref().is_some_and(|requested| requested.tag == tag(release))
             || is_in_use(target, release)
     };
     target.history.delete_excess(limit, is_needed, |left, right| {
@@ -70,14 +79,18 @@ struct Importance {
     was_tried: bool,
     /// Whether it is among the Releases that led to the running one, which are called the lineage.
     /// One that a rollback has skipped is not. It is deleted before that rollback's destination,
-    /// because only the destination shows the skip.
+    /// because only the destination shows the skip. A blocked commit counts all the same, because
+    /// no higher version keeps an old CI job from deploying it again.
     is_in_lineage: bool,
 }
 
 fn importance(target: &Target<'_>, lineage: &[&Release], release: &Release) -> Importance {
+    let is_blocked_commit = target.has_no_order(release)
+        && !version(release).is_digest()
+        && target.block(release).is_some();
     Importance {
         was_tried: was_tried(target, release),
-        is_in_lineage: lineage.iter().any(|kept| is_same(kept, release)),
+        is_in_lineage: is_blocked_commit || lineage.iter().any(|kept| is_same(kept, release)),
     }
 }
 
@@ -118,8 +131,8 @@ fn is_in_use(target: &Target<'_>, release: &Release) -> bool {
 }
 
 /// Whether a Release must stay because of its block or its migration record. That holds until a
-/// higher version is active. Digests have no order, so the Release of a digest stays while the tag
-/// may still point to it.
+/// higher version or a later commit is active. Digests have no order, so the Release of a digest
+/// stays while the tag may still point to it.
 fn guards_its_version(target: &Target<'_>, release: &Release) -> bool {
     let has_record = target.block(release).is_some_and(|block| block.is_in_effect_at(target.now))
         || target.migration_record(release).is_some();
@@ -128,5 +141,5 @@ fn guards_its_version(target: &Target<'_>, release: &Release) -> bool {
 
     has_record
         && !has_tag_moved_on
-        && target.active.is_none_or(|active| !target.rank(release).is_below(&target.rank(active)))
+        && target.active.is_none_or(|active| !target.comes_before(release, active))
 }

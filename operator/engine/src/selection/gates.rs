@@ -179,9 +179,11 @@ impl Gates<'_> {
         format!("set {} to {}", self.key(AnnotationKey::Allow), candidate.release.tag)
     }
 
-    /// The running release's tag, or else the image's.
+    /// The running release's tag, or else the image's. The tag that a choice counts as need not
+    /// exist, so messages name the chosen one.
     pub(super) fn running_tag(&self) -> String {
-        let tag = self.running.tag.as_deref().or(self.context.running.image_tag);
+        let chosen = self.context.chosen.map(|chosen| chosen.tag);
+        let tag = chosen.or(self.running.tag.as_deref()).or(self.context.running.image_tag);
         limits::clip(tag.unwrap_or_default(), MAX_IMAGE_TAG)
     }
 
@@ -214,8 +216,16 @@ impl Gates<'_> {
         let is_running = self.running.tag.as_deref() == Some(&candidate.release.tag)
             || (candidate.image_tag.is_some()
                 && candidate.image_tag.as_deref() == self.context.running.image_tag);
-        if is_running {
-            return Some(lower("it runs"));
+        match self.context.chosen {
+            Some(chosen) if candidate.release.tag == chosen.tag => return Some(lower("it runs")),
+            Some(chosen) if chosen.is_preview && self.is_release_of_running(candidate) => {
+                return None;
+            }
+            Some(chosen) if is_running => {
+                return Some(lower(&format!("{} runs, and counts as this version", chosen.tag)));
+            }
+            None if is_running => return Some(lower("it runs")),
+            _ => {}
         }
 
         // The current digest of a fixed tag is always the next version. And with a range, any
@@ -256,6 +266,13 @@ impl Gates<'_> {
                 lower("it cannot be compared with what runs").with_concern(Concern::Incomparable),
             ),
         }
+    }
+
+    /// Whether the candidate is the final release with the running version's numbers.
+    fn is_release_of_running(&self, candidate: &Ranked<'_>) -> bool {
+        let versions = candidate.rank.comparable_versions(&self.running.rank);
+        !candidate.is_prerelease()
+            && versions.is_some_and(|(own, running)| own.has_same_numbers_or_is_commit(running))
     }
 
     pub(super) fn runs_commit(&self) -> bool {
@@ -375,7 +392,12 @@ impl Gates<'_> {
         }
 
         let covers = |block: &&Block| {
-            block.is_in_effect_at(self.context.now) && block.covers(tag, &candidate.rank, pattern)
+            // A person may have deployed the same image by its own tag, before it had a release.
+            let is_same_image = block.from.tag != *tag
+                && candidate.image_tag.as_deref() == Some(&block.from.tag)
+                && !block.except.contains(tag);
+            block.is_in_effect_at(self.context.now)
+                && (is_same_image || block.covers(tag, &candidate.rank, pattern))
         };
         let blocks = self.context.blocks.iter().filter(covers);
         // The candidate is unblocked when the last of its blocks ends. Among blocks that end

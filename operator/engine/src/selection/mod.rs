@@ -1,5 +1,6 @@
 //! Chooses the version that becomes the next Release, and says what holds each other one back.
 
+mod above_range;
 mod approval;
 pub mod build_date;
 mod dead_end;
@@ -15,7 +16,11 @@ mod shape;
 mod shortlist;
 mod update;
 
-use belay_api::{gates::WaitReason, limits, target::Gate};
+use belay_api::{
+    gates::WaitReason,
+    limits,
+    target::{CandidateStatus, Gate},
+};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +30,7 @@ pub use self::{
     query::{ReleaseQuery, SourceQuery, TagQuery, WantedReleases},
     running::{RunningImage, RunningVersion},
     scope::is_backport,
-    select::{ImageFlaw, MissingImage, SelectionContext, select},
+    select::{ChosenTag, ImageFlaw, MissingImage, SelectionContext, select},
     shortlist::{Shortlist, TagFilter},
     update::has_update,
 };
@@ -98,6 +103,26 @@ impl Versions {
         Self { items: vec![version], ..Self::default() }
     }
 
+    /// The published versions, as far as the candidates of a status show them.
+    pub fn from_candidates(candidates: &[CandidateStatus], now: Timestamp) -> Self {
+        let mut items = Vec::new();
+        for candidate in candidates {
+            let tag = VersionId::from(candidate.tag.as_str());
+            let digest = tag.split_once('@').filter(|_| tag.is_digest());
+            let gate = candidate.known_gate();
+            items.push(ListedVersion {
+                pin: digest.map(|(_, digest)| Pin { digest: digest.to_owned(), since: now }.into()),
+                draft: gate == Some(Gate::Draft),
+                prerelease: gate == Some(Gate::Prerelease),
+                tag,
+                ..ListedVersion::default()
+            });
+        }
+
+        let latest = items.iter().find(|listed| !listed.draft && !listed.prerelease);
+        Self { latest: latest.map(|listed| listed.tag.to_string()), items, truncated: false }
+    }
+
     /// The version that a fixed tag names, with its digest.
     pub fn pinned(&self) -> Option<(&ListedVersion, &Pin)> {
         let version = self.items.first()?;
@@ -152,6 +177,8 @@ pub struct Selection {
     pub next_opening: Option<(WaitReason, Timestamp)>,
     /// When the next window opens, if a candidate waits for it.
     pub window_opens: Option<Timestamp>,
+    /// Says that the running version is above the range, and names a range that works.
+    pub above_range: Option<String>,
     /// The tags that would wait for an approval or a window if there were no hold.
     pub behind_hold: Vec<VersionId>,
 }
@@ -180,6 +207,11 @@ pub enum Obstacle {
 }
 
 impl Selection {
+    /// A selection that has no candidates, and says why.
+    pub(crate) fn with_note(note: String) -> Self {
+        Self { unclear_note: Some(note), ..Self::default() }
+    }
+
     /// Records when a temporary gate opens, keeping the earliest time.
     fn record_wait(&mut self, reason: WaitReason, time: Timestamp) {
         if self.next_opening.is_none_or(|(_, earliest)| time < earliest) {

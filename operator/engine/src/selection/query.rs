@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::{ListedVersion, RunningImage, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
-    deploy::{Chosen, DeployRequest},
+    deploy::{Chosen, DeployRequest, correct_miscounts},
     group::Group,
     history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
@@ -140,9 +140,10 @@ impl WantedReleases {
 }
 
 impl SourceQuery {
-    /// Returns `None` if the workload is not followed or its annotations are invalid. `releases`
-    /// are those of its namespace. `latest` returns a repository's latest release once it has been
-    /// read. If that release does not decide the next version, the query asks for more.
+    /// Returns `None` if the workload is not followed, has invalid annotations, or is in the mode
+    /// `manual`. `releases` are those of its namespace. `latest` returns a repository's latest
+    /// release once it has been read. If that release does not decide the next version, the query
+    /// asks for more.
     pub fn for_workload<'r>(
         workload: &WorkloadFacts,
         releases: impl IntoIterator<Item = &'r Release>,
@@ -155,6 +156,9 @@ impl SourceQuery {
         else {
             return None;
         };
+        if target.is_manual {
+            return None;
+        }
 
         let live_image = target.containers.first().and_then(|name| workload.image(name));
         let live_image = live_image.unwrap_or_default();
@@ -174,7 +178,7 @@ impl SourceQuery {
                 Self::Releases(ReleaseQuery { repo: repo.clone(), wanted })
             }
             Source::Registry(repository) => {
-                let tag = followed_tag(releases, live_image, settings).unwrap_or_default();
+                let tag = followed_tag(releases, live_image, settings, &target).unwrap_or_default();
                 Self::Tags(TagQuery {
                     repository: repository.clone(),
                     filter: TagFilter::new(&target, &tag),
@@ -248,6 +252,7 @@ fn followed_tag<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     live_image: &str,
     settings: &Settings,
+    target: &TargetSettings,
 ) -> Option<String> {
     let applied = releases.into_iter().filter_map(|release| {
         let is_live =
@@ -259,9 +264,14 @@ fn followed_tag<'r>(
         (last_activation(release).map(|last| last.start_time.0), *image)
     });
 
-    let chosen = last.and_then(|(release, _)| Chosen::from_release(release, &settings.prefix));
-    if let Some(tags) = chosen.and_then(|chosen| chosen.counts_as) {
-        return Some(tags.image_tag);
+    if let Some((release, _)) = last
+        && let Some(chosen) = Chosen::from_release(release, &settings.prefix)
+    {
+        let mut choices = [(release, chosen)];
+        correct_miscounts(&mut choices, &target.tag_pattern);
+        if let [(_, Chosen { counts_as: Some(tags), .. })] = choices {
+            return Some(tags.image_tag);
+        }
     }
     let image = last.map_or(live_image, |(_, image)| image);
     Some(image.parse::<ImageRef>().ok()?.tag()?.to_owned())

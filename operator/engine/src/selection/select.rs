@@ -31,6 +31,8 @@ pub struct SelectionContext<'a> {
     /// The prefix for messages that name an annotation.
     pub prefix: &'a AnnotationPrefix,
     pub running: RunningImage<'a>,
+    /// Set if `running` only has the tags that a person's choice counts as.
+    pub chosen: Option<ChosenTag<'a>>,
     /// The target's blocks, including expired ones.
     pub blocks: &'a [Block],
     /// The tag that `allow` unblocks, unless the annotation has been used already.
@@ -58,6 +60,7 @@ impl<'a> SelectionContext<'a> {
         Self {
             releases,
             running,
+            chosen: None,
             prefix,
             blocks: &[],
             allowed: None,
@@ -68,6 +71,14 @@ impl<'a> SelectionContext<'a> {
             now,
         }
     }
+}
+
+/// A running tag that is not of the kind that the target follows, such as `1.5.0-pr12`.
+#[derive(Debug, Clone, Copy)]
+pub struct ChosenTag<'a> {
+    pub tag: &'a str,
+    /// Whether the version that it counts as is an update from it.
+    pub is_preview: bool,
 }
 
 /// Why a tag is skipped although its name matches. Each variant holds the message for the user.
@@ -118,6 +129,11 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
         {
             selection.unclear_note.get_or_insert_with(|| message.clone());
         }
+    }
+    selection.above_range = gates.describe_above_range(ranked);
+    if selection.updates.is_empty() && selection.above_range.is_some() {
+        selection.obstacle = None;
+        selection.unclear_note.clone_from(&selection.above_range);
     }
     truncate_candidates(&mut selection, &has_concern);
 

@@ -30,7 +30,7 @@ pub fn has_update(
     else {
         return false;
     };
-    if target.mode != Mode::Apply || target.group.is_some() {
+    if target.mode != Mode::Apply || target.is_manual || target.group.is_some() {
         return false;
     }
 
@@ -45,6 +45,7 @@ pub fn has_update(
             release_tag: pinned_version.as_deref(),
             image_tag: live.as_ref().and_then(ImageRef::tag),
         },
+        chosen: None,
         blocks: &[],
         allowed: None,
         missing_images: &BTreeMap::new(),

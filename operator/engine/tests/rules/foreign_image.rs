@@ -703,6 +703,25 @@ fn applying_an_unchanged_file_chooses_nothing(
     assert_eq!(case.stalled().as_deref(), Some("TugOfWar"));
 }
 
+#[rstest]
+fn an_unchanged_file_is_recognised_after_old_releases_are_deleted(
+    #[values(("kubectl-client-side-apply", false), ("kubectl", true))] writer: (&str, bool),
+) {
+    let (manager, applies) = writer;
+    let mut case = from_a_file(manager, applies);
+    case.limit_releases("3");
+    for minor in 3..9 {
+        case.publish(&format!("v1.{minor}.0"));
+        case.work(HOUR);
+    }
+    assert!(case.releases().len() <= 4);
+
+    case.write(manager, applies, &image("1.0.0"));
+    case.work(200);
+
+    assert_eq!((case.live(), case.status().blocked.len()), (image("1.8.0"), 0));
+}
+
 #[test]
 fn lowering_the_image_in_a_file_is_a_rollback_and_not_by_helm() {
     let manager = "kubectl-client-side-apply";

@@ -97,6 +97,7 @@ impl<'a> Case<'a> {
                 prefix: &AnnotationPrefix::default(),
                 releases: &releases(self.releases),
                 running: self.running,
+                chosen: None,
                 blocks: &self.blocks,
                 allowed: self.allowed,
                 missing_images: &self.missing,

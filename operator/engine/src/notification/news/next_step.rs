@@ -6,7 +6,11 @@
 //! migrates the database. Where the right step depends on such a fact, the notification names
 //! `kubectl release why`.
 
-use belay_api::{NextStep, Release, annotations::AnnotationKey, target::TargetStatus};
+use belay_api::{
+    NextStep, Release,
+    annotations::{AnnotationKey, Mode},
+    target::TargetStatus,
+};
 
 use super::NotifiedTarget;
 use crate::{
@@ -65,6 +69,7 @@ impl<'a> NotifiedTarget<'a> {
             serves_nothing: false,
             has_window: self.setting(AnnotationKey::Window).is_some(),
             is_breaker_open: self.is_breaker_open(),
+            is_manual: self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL),
         }
     }
 

@@ -17,10 +17,6 @@ use crate::{
     plan::{Precondition, RecordKind, Step},
 };
 
-/// The type of a revision that was recorded from the running image, because no published release
-/// matched that image.
-pub(crate) const FROM_IMAGE: &str = "container_image";
-
 /// Replaces the condition of this type; its transition time stays if its status does.
 pub(crate) fn put_condition<S: State>(
     conditions: &mut Vec<Condition>,

@@ -14,7 +14,6 @@ use jiff::{SignedDuration, Timestamp};
 use super::{denied, failure::failed_rollback, foreign_rollout, select};
 use crate::{
     breaker,
-    deploy::DeployRequest,
     image::ImageRef,
     judge::RolloutState,
     message::Message,
@@ -64,14 +63,9 @@ struct MissingVariant {
 /// Selects the best candidate and checks this module's gates for it.
 pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Updates {
     let foreign_rollout = foreign_rollout::check(target, rollout, findings);
-    let Some(mut selection) = select::run_selection(target, findings) else {
+    let Some(selection) = select::run_with_request(target, findings) else {
         return Updates::default();
     };
-    if let Some(named) = deploy::accepted_candidate(target) {
-        selection.overrule(named);
-        let expires = target.request.as_ref().map(DeployRequest::expires);
-        findings.wake_if_set(expires.filter(|expires| target.now < *expires));
-    }
     select::report(&selection, findings);
     select::report_wait(target, &selection, findings);
     select::poll_overdue_images(target, &selection, findings);
@@ -80,6 +74,7 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
     let own_rollout = why_in_flight(target, rollout);
     // People must know this before they publish a fix, so it is shown without a candidate too.
     if own_rollout.is_none()
+        && !target.settings.is_manual
         && let Some(until) = breaker::open_until(&target.history, target.settings.fail_fast)
     {
         findings.wait_until(WaitReason::BreakerOpen, until);

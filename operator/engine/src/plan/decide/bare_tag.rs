@@ -144,7 +144,7 @@ fn may_follow(target: &Target<'_>, peer_release: &Release) -> bool {
 /// that digest back. Moving to the active Release would then be a downgrade that the next update
 /// undoes seconds later. The answer is also yes while the source's first answer is pending.
 fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
-    if target.observed.source.value().is_none() {
+    if target.observed.source.value().is_none() && !target.settings.is_manual {
         // Wait for the first poll of the source, unless the status already says that polling fails.
         return target.stored_conditions.note(Note::SourceUnread).is_none();
     }

@@ -15,6 +15,7 @@ use jiff::Timestamp;
 use super::{
     Rule, decide_to_write,
     pin::{self, NoPin},
+    select,
 };
 use crate::{
     annotations::ContainerName,
@@ -29,6 +30,7 @@ use crate::{
         target_view::{RankedTag, Target},
     },
     time,
+    version::suffix::{SEPARATORS, may_be_commit},
 };
 
 /// The suffix of a version whose containers run different versions. It is added if the first
@@ -91,8 +93,10 @@ pub(super) fn record<'a>(
     if state != RolloutState::ScaledToZero {
         findings.watch_pods();
     }
-    // Without the published versions, the Release would be named after the image tag.
-    if target.versions().is_some() {
+    // Without the published versions, the Release would be named after the image tag. That is still
+    // better than no way back from a version that a person deploys meanwhile.
+    let must_go_on = !target.runs_bare_tag() && select::serves_request_without_source(target);
+    if target.versions().is_some() || must_go_on {
         decide_to_write(store_live_release(target, &target.live_version().tag, remark, findings))?;
     }
     Continue(ImageChanges::MayStart)
@@ -196,7 +200,8 @@ fn live_image(target: &Target<'_>, container: &ContainerName) -> ContainerImage 
 }
 
 /// Records a version that somebody has put in place of a Release, so that it is judged and becomes
-/// a way back. An image without a version, such as one for debugging, is no way back.
+/// a way back. An image without a version, such as one for debugging, is no way back. A commit is
+/// one if the target runs commits.
 pub(super) fn record_foreign(
     target: &Target<'_>,
     replaced: &Release,
@@ -209,7 +214,9 @@ pub(super) fn record_foreign(
 
     // Members compare their versions by name. Until the source lists a GitHub release, its name is
     // unknown, because it may differ from the image's tag.
-    let is_named = target.settings.repo.is_registry() || target.listed_version(&version).is_some();
+    let is_named = target.settings.repo.is_registry()
+        || target.settings.is_manual
+        || target.listed_version(&version).is_some();
     if target.settings.group.is_some() && (!is_named || version.ends_with(MIXED_SUFFIX)) {
         return None;
     }
@@ -241,9 +248,9 @@ fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
     for container in &target.settings.containers {
         let RankedTag { tag: container_version, rank } =
             target.version_of_image(target.live_image_of(container));
-        let has_version =
-            rank.version.is_some() || rank.digest.is_some() || rank.published.is_some();
-        if !has_version {
+        let is_commit = container_version.split(SEPARATORS).any(may_be_commit)
+            && (target.settings.is_manual || target.has_no_order(replaced));
+        if rank.has_no_order() && rank.digest.is_none() && !is_commit {
             return None;
         }
         is_mixed |= container_version != version;

@@ -15,13 +15,10 @@ use crate::{
         previous_release, reason, verdict,
     },
     observed::FieldOwner,
-    plan::target_view::{Replaced, Target, UNKNOWN_MANAGER},
+    plan::target_view::{CLIENT_SIDE_APPLY, Replaced, Target, UNKNOWN_MANAGER},
     time,
     version::Rank,
 };
-
-/// The field manager of `kubectl apply` without `--server-side`.
-const CLIENT_SIDE_APPLY: &str = "kubectl-client-side-apply";
 
 /// What somebody meant by writing an image.
 pub(super) enum Meaning<'a> {
@@ -103,16 +100,8 @@ fn is_from_unchanged_file(target: &Target<'_>, owner: &FieldOwner) -> bool {
         return false;
     }
 
-    let writers = [owner.manager.as_str(), CLIENT_SIDE_APPLY, "kubectl-create"];
-    let runs = target
-        .releases()
-        .flat_map(|release| activations(release).iter().map(move |run| (release, run)));
-    let from_files = runs.filter(|(_, run)| {
-        run.end_time.is_some()
-            && run.initiator.as_deref().is_some_and(|initiator| writers.contains(&initiator))
-    });
-    let last = from_files.max_by_key(|(_, run)| (&run.start_time, &run.end_time));
-    last.is_some_and(|(release, _)| target.history.is_active(release))
+    let last = target.release_of_file(&owner.manager);
+    last.is_some_and(|release| target.history.is_active(release))
         && target.last_active().is_some_and(|replaced| {
             last_activation(replaced)
                 .is_some_and(|run| target.history.began(replaced, run) != Began::Other)
@@ -148,8 +137,9 @@ fn interpret_tool<'a>(
     if let Some(acceptance) = target.why_helm_image_is_wanted() {
         // A chart that moves to another repository brings its old tag along unasked, so a lower
         // version there is no rollback.
-        let is_lower =
-            acceptance == Began::Accepted && target.live_version().rank.is_below(&replaced_rank);
+        let is_lower = acceptance == Began::Accepted
+            && (target.live_version().rank.is_below(&replaced_rank)
+                || is_at_earlier_commit(target, change.replaced.release));
         return if is_lower { Meaning::Rollback(change) } else { Meaning::Choice(change) };
     }
     if let Some(release) = target.kept_by_upgrade(change.replaced.release)
@@ -249,9 +239,15 @@ fn unrepaired_release<'a>(target: &Target<'a>, last: &Replaced<'a>) -> Option<Re
     let is_unrepaired = target.is_of_this_workload(activation)
         && target.history.changed_by(release, activation).is_some()
         && !is_untried_choice(target, release)
-        && target.rank(last.release).is_below(&target.rank(release))
+        && target.comes_before(last.release, release)
         && !target.is_blocked_in_group(release);
     is_unrepaired.then_some(Replaced { release, activation, ended: last.ended })
+}
+
+/// Whether the live image is a commit that was deployed before the Release that it has replaced.
+fn is_at_earlier_commit(target: &Target<'_>, replaced: &Release) -> bool {
+    ran_before(target)
+        && target.active.is_some_and(|active| target.is_earlier_commit(active, replaced))
 }
 
 /// Whether the live image ran before the Release that it has replaced.
@@ -296,6 +292,7 @@ fn interpret_person<'a>(
     let live_rank = target.live_version().rank;
     // An image without a version counts as a step back only if it ran before.
     let is_back = live_rank.is_below(&replaced_rank)
+        || is_at_earlier_commit(target, replaced.release)
         || (ran_before(target)
             && !target.runs_bare_tag()
             && live_rank.is_downgrade_from(&replaced_rank));

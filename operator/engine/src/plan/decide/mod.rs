@@ -136,13 +136,12 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     if let Some(manager) = gitops {
         findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
     }
-    let may_move = image_changes == ImageChanges::MayStart
-        && change != ChangeOutcome::Contested
-        && gitops.is_none();
+    let is_contested = change == ChangeOutcome::Contested || gitops.is_some();
+    let may_move = image_changes == ImageChanges::MayStart && !is_contested;
     if may_move && let Some(active) = rebuild::release_to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }
-    request::answer(target, may_move, findings)?;
+    request::answer(target, is_contested, findings)?;
 
     // An invalid `approval` or `window` stops only updates, so it is checked after the rollbacks
     // and repairs.

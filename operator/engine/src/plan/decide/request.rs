@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use super::{Decision, Rule, decide_to_write, select};
+use super::{Decision, Rule, select};
 use crate::{
     deploy::{DeployRequest, Refusal, TIME_TO_ANSWER},
     plan::{
@@ -13,29 +13,48 @@ use crate::{
     time,
 };
 
-/// `may_move` says whether the earlier rules let an update start.
-pub(super) fn answer<'a>(target: &Target<'a>, may_move: bool, findings: &mut Findings) -> Rule<'a> {
+/// `is_contested` says that somebody else has changed the image, or owns it.
+pub(super) fn answer<'a>(
+    target: &Target<'a>,
+    is_contested: bool,
+    findings: &mut Findings,
+) -> Rule<'a> {
     let Some(request) = deploy::unanswered(target) else { return Continue(()) };
     findings.wake(time::after_signed(target.now, TIME_TO_ANSWER));
 
-    // The source may answer in time. If it does not, the status says why.
-    let Some(mut selection) = select::run_selection(target, findings) else {
-        return Break(Decision::Stay);
+    let Some(mut selection) = select::run_with_request(target, findings) else {
+        // The source may answer in time. If it has answered, the stall says what is wrong.
+        let has_answered = target.observed.source.value().is_some();
+        return match target.stored_conditions.stall.filter(|_| has_answered) {
+            Some(stall) => Break(refuse(target, request, Refusal::other(stall.message))),
+            None => {
+                findings.is_due_or_wake(select::end_of_patience(request), target.now);
+                Break(Decision::Stay)
+            }
+        };
     };
-    match check(target, request, may_move) {
+    match check(target, request, is_contested) {
         Ok(choice) => {
             selection.overrule(choice.candidate.clone());
             select::report(&selection, findings);
             Break(Decision::Accept(Box::new(choice)))
         }
-        Err(refusal) => decide_to_write(deploy::refuse(target, request, refusal)),
+        Err(refusal) => Break(refuse(target, request, refusal)),
     }
 }
 
-fn check(target: &Target<'_>, request: &DeployRequest, may_move: bool) -> Result<Choice, Refusal> {
+fn refuse<'a>(target: &Target<'_>, request: &DeployRequest, refusal: Refusal) -> Decision<'a> {
+    Decision::Write(deploy::refuse(target, request, refusal))
+}
+
+fn check(
+    target: &Target<'_>,
+    request: &DeployRequest,
+    is_contested: bool,
+) -> Result<Choice, Refusal> {
     let choice = Choice::new(target, &request.tag)?;
     choice.check_force(request.force)?;
-    if may_move {
+    if !is_contested {
         return Ok(choice);
     }
 

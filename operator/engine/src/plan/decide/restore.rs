@@ -34,12 +34,20 @@ pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release>
         Some(own) => target.rank(own),
         None => target.live_version().rank,
     };
+    // Commits have no order, so the one that the group runs is the right one.
+    let is_other_commit = |release: &Release| {
+        floor.has_no_order()
+            && target.has_no_order(release)
+            && target.settings.repo.fixed_tag().is_none()
+            && target.choice_of(tag(release)).is_some()
+            && tag(release) != target.live_version().tag
+    };
 
     target
         .peers
         .iter()
         .filter_map(|peer| release_of_member(target, peer))
-        .filter(|peer_release| floor.is_below(&target.rank(peer_release)))
+        .filter(|release| floor.is_below(&target.rank(release)) || is_other_commit(release))
         .max_by(|left, right| target.rank(left).total_cmp(&target.rank(right)))
         .or(own)
 }
@@ -64,6 +72,7 @@ fn release_of_deleted_workload<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let ran_until_deletion = target.release_annotation().is_some()
         || target.active.and_then(last_start) >= last_start(release);
     let is_outdated = target.live_version().rank.is_below(&target.rank(release))
+        || target.active.is_some_and(|active| target.is_earlier_commit(active, release))
         || (target.was_blocked_at_start() && !ran_until_deletion);
     (is_outdated && !target.history.is_active(release)).then_some(release)
 }

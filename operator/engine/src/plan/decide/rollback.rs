@@ -232,7 +232,7 @@ fn end_before_verdict(
     // timeout.
     if let Some(pod) = target.failing_pod() {
         let unreported = &mut Findings::default();
-        let selection = select::run_selection(target, unreported)?;
+        let selection = select::run_with_request(target, unreported)?;
         let next = selection.chosen()?;
         let may_start = advance::check_gates(target, next, unreported).is_none();
         return may_start
@@ -266,7 +266,7 @@ fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -
     let last = last_activation(from)?;
     // A Rollback may name a higher version, and going there says nothing against the one that it
     // leaves.
-    if !target.rank(to).is_downgrade_from(&target.rank(from)) {
+    if !target.is_step_back(from, to) {
         return None;
     }
 

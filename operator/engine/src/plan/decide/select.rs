@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use belay_api::target::{Gate, Note};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     annotations::Source,
+    deploy::DeployRequest,
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        approval,
-        findings::{Findings, Stall},
+        approval, deploy,
+        findings::{ClosedGate, Findings, Stall},
         group, migration,
         source::{fixed_tag, passed_over, poll_failure, registry, sightings::Sightings},
         target_view::Target,
@@ -19,6 +20,9 @@ use crate::{
     selection::{MissingImage, Selection, SelectionContext, Versions, select},
     time,
 };
+
+/// How long a request of `deploy` waits for a source that neither answers nor fails.
+const SOURCE_PATIENCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// For the mode `observe`: reports what Belay would deploy.
 pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
@@ -47,13 +51,59 @@ pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
 
 /// Reports the candidates of a target that may not move.
 pub(super) fn list_candidates(target: &Target<'_>, findings: &mut Findings) {
-    let Some(selection) = run_selection(target, findings) else { return };
+    let Some(selection) = run_with_request(target, findings) else { return };
+    if let Some(named) = deploy::accepted_candidate(target) {
+        let closed = ClosedGate::new(Gate::InFlight, "the workload is not ready for an update");
+        findings.stop_at_gate(&named.tag, closed);
+    }
     report(&selection, findings);
     poll_overdue_images(target, &selection, findings);
 }
 
+/// Like [`run_selection`], but the version of an accepted request takes the place of the selected
+/// one. That needs only its image, so it also works while the source is down.
+pub(super) fn run_with_request(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
+    let mut selection = match run_selection(target, findings) {
+        Some(selection) => selection,
+        None if serves_request_without_source(target) => Selection::default(),
+        None => return None,
+    };
+
+    if let Some(named) = deploy::accepted_candidate(target) {
+        selection.overrule(named);
+        let expires = target.request.as_ref().map(DeployRequest::expires);
+        findings.wake_if_set(expires.filter(|expires| target.now < *expires));
+    }
+    Some(selection)
+}
+
+/// Whether the source is down, and a request of `deploy` has waited for it long enough.
+pub(super) fn serves_request_without_source(target: &Target<'_>) -> bool {
+    let is_down =
+        matches!(target.observed.source.value(), None | Some(SourceAnswer::Throttled { .. }));
+    if !is_down || target.settings.is_manual {
+        return false;
+    }
+
+    match deploy::unanswered(target) {
+        Some(request) => {
+            target.stored_conditions.note(Note::SourceUnread).is_some()
+                || target.now >= end_of_patience(request)
+        }
+        None => deploy::accepted_candidate(target).is_some(),
+    }
+}
+
+pub(super) fn end_of_patience(request: &DeployRequest) -> Timestamp {
+    time::after_signed(request.time, SOURCE_PATIENCE)
+}
+
 /// Selects among the source's versions. Returns `None` if the source has not given a usable answer.
 pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
+    if target.settings.is_manual {
+        return has_related_images(target, findings).then(Selection::default);
+    }
+
     let (listed, is_anonymous) = match target.observed.source.get() {
         Ok(SourceAnswer::Found { releases, is_anonymous, .. }) => (releases, *is_anonymous),
         Ok(SourceAnswer::NotAllowed) => {
@@ -76,16 +126,26 @@ pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Opt
         findings.stall(Stall::RepositoryReplaced, message);
         return None;
     }
-    if let Some(message) = fixed_tag::describe_unrelated_images(target) {
-        findings.stall(Stall::InvalidConfig, message);
+    if !has_related_images(target, findings) {
         return None;
+    }
+    if let Some(note) = deploy::describe_miscount(target) {
+        return Some(Selection::with_note(note));
     }
     wake_when_latest_is_old_enough(target, listed, findings);
 
     let mut selection = select_among(target, target.versions().unwrap_or(listed), findings);
     migration::explain_blocks(target, &mut selection);
     group::explain_refusals(target, &mut selection);
+    deploy::explain_choice(target, &mut selection);
     Some(selection)
+}
+
+/// Stalls the target if its containers cannot share the digest of its fixed tag.
+fn has_related_images(target: &Target<'_>, findings: &mut Findings) -> bool {
+    let Some(message) = fixed_tag::describe_unrelated_images(target) else { return true };
+    findings.stall(Stall::InvalidConfig, message);
+    false
 }
 
 fn describe_not_allowed(target: &Target<'_>) -> String {
@@ -135,6 +195,7 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
         releases: &sightings.with_waiting_tags(target, versions),
         prefix: &target.operator.prefix,
         running,
+        chosen: target.running_choice(),
         blocks: &blocks,
         allowed: target.unused_allow(),
         missing_images: &missing_images(target),

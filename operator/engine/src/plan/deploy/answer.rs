@@ -6,7 +6,7 @@ use super::{Choice, checks};
 use crate::{
     annotations::Hold,
     block::MIGRATION_ORDINAL,
-    deploy::{Acceptance, Answer, Chosen, DeployRequest, Refusal},
+    deploy::{Acceptance, Answer, Chosen, DeployRequest, OrdinaryRelease, Refusal},
     history::{activations, has_finished_rollout, next_ordinal, tag},
     hold::HoldRecord,
     plan::{Step, common::objects::annotate_release, findings::Findings, target_view::Target},
@@ -28,6 +28,7 @@ pub(crate) fn accept(
     request: &DeployRequest,
     choice: &Choice,
     release: Option<&Release>,
+    ordinary: OrdinaryRelease,
     findings: &mut Findings,
 ) -> Option<Step> {
     // Times are whole seconds, and `--force` overrides only the blocks from before the answer.
@@ -36,7 +37,9 @@ pub(crate) fn accept(
         findings.wake_soon(target.now);
         return None;
     }
-    if let Some(step) = release.and_then(|release| record(target, request, choice, release)) {
+    if let Some(release) = release
+        && let Some(step) = record(target, request, choice, release, ordinary)
+    {
         return Some(step);
     }
 
@@ -55,6 +58,7 @@ pub(crate) fn accept(
         was_frozen: target.settings.is_frozen,
         held_against: choice.needs_hold_against().cloned(),
         failed_migrations,
+        ends_miscount: choice.ends_miscount,
     };
 
     let mut changes = Vec::new();
@@ -75,6 +79,7 @@ fn record(
     request: &DeployRequest,
     choice: &Choice,
     release: &Release,
+    ordinary: OrdinaryRelease,
 ) -> Option<Step> {
     let chosen = Chosen {
         request: request.id.clone(),
@@ -84,6 +89,8 @@ fn record(
         ordinal: next_ordinal(activations(release)),
         counts_as: choice.counts_as.clone(),
         blocks_up_to: choice.blocks_up_to.clone(),
+        release: Some(ordinary),
+        miscounted_as: None,
     };
     let is_stored =
         Chosen::from_release(release, &target.operator.prefix).as_ref() == Some(&chosen);

@@ -12,8 +12,13 @@ use crate::{
 /// The checks that choose a version or its hour. A person's word replaces them.
 pub(super) fn replaced(target: &Target<'_>, candidate: &Candidate) -> Vec<String> {
     let settings = &target.settings;
-    let named = candidate.rank.version.as_ref();
     let mut checks = Vec::new();
+    if settings.is_manual {
+        return checks;
+    }
+
+    let named = version::version_in(target, &candidate.tag, &version::running_ordinary_tag(target));
+    let named = named.as_ref();
 
     if !version::is_of_followed_kind(target, candidate) {
         checks.push("the pattern of the tags that it follows".to_owned());
@@ -106,7 +111,12 @@ pub(super) fn blocks<'t>(
     let has_run = target.release_of(&candidate.tag).is_some_and(|release| target.has_run(release));
     let may_be_in_range = has_run || version::is_of_followed_kind(target, candidate);
     all_blocks(target).filter(move |block| {
-        (may_be_in_range || block.from.tag == candidate.tag)
-            && target.covers(block, &candidate.tag, &candidate.rank)
+        // A person may have deployed the same image by its own tag, before it had a release.
+        let is_same_image = block.from.tag == candidate.image_tag
+            && block.is_in_effect_at(target.now)
+            && !block.except.contains(&candidate.tag);
+        is_same_image
+            || ((may_be_in_range || block.is_for(&candidate.tag))
+                && target.covers(block, &candidate.tag, &candidate.rank))
     })
 }

@@ -5,13 +5,20 @@ use std::collections::BTreeMap;
 
 use belay_api::{Duration, annotations::Mode};
 
-use super::{checks, version};
+use super::{
+    checks,
+    ordinary::{self, ReleaseCheck},
+    state, version,
+};
 use crate::{
     annotations::TargetSettings,
-    deploy::{OrdinaryTags, Refusal, RefusalKind},
+    deploy::{OrdinaryRelease, OrdinaryTags, Refusal, RefusalKind, numbers::version_of},
     plan::{approval, source::passed_over, target_view::Target},
-    selection::{Candidate, RunningImage, Selection, SelectionContext, Versions, select},
-    version::VersionId,
+    selection::{Candidate, ChosenTag, RunningImage, Selection, SelectionContext, select},
+    version::{
+        VersionId,
+        suffix::{SEPARATORS, may_be_commit},
+    },
 };
 
 /// A version that a person has named, and that Belay can deploy.
@@ -28,7 +35,16 @@ pub struct Choice {
     pub successor: Option<VersionId>,
     /// Whether a person's hold or a freeze keeps that successor away.
     pub is_held: bool,
+    /// Whether Belay will deploy later releases by itself.
+    pub is_followed_by_releases: bool,
+    /// Says that the version is above the range, and which range would let updates go on.
+    pub above_range: Option<String>,
+    /// Says which version an unusual tag counts as.
+    pub counted: Option<String>,
+    /// Whether the request lets updates go on that Belay 0.3.0 has ended by mistake.
+    pub ends_miscount: bool,
     pub(super) counts_as: Option<OrdinaryTags>,
+    pub(in crate::plan) release: ReleaseCheck,
     pub(super) blocks_up_to: VersionId,
 }
 
@@ -51,32 +67,55 @@ impl Choice {
             || image.as_ref().is_some_and(|image| image.tag() == Some(&candidate.image_tag));
         let mut images = Vec::new();
         if !is_running {
+            check_accepted_request(target, &candidate)?;
             let intended = target.next_images(&candidate.tag, &candidate.image_tag);
             let intended = intended.map_err(|error| Refusal::other(error.message))?;
             images.extend(intended.into_iter().map(|intended| intended.image));
         }
 
-        let counts_as = version::ordinary_tags(target, &candidate);
-        let own_tags = RunningImage {
-            release_tag: Some(&candidate.tag),
-            image_tag: Some(&candidate.image_tag),
+        let counts_as = ordinary::tags_of(target, &candidate);
+        let release = ordinary::check_release(target, counts_as.as_ref());
+        let running = target.running_image(image.as_ref());
+        let before = select_after(target, running, target.running_choice());
+        let after = if let Some(tags) = &counts_as {
+            let chosen = ChosenTag { tag: &candidate.tag, is_preview: false };
+            select_after(target, tags.as_running(), Some(chosen))
+        } else {
+            let release_tag = Some(candidate.tag.as_str());
+            let own_tags = RunningImage { release_tag, image_tag: Some(&candidate.image_tag) };
+            select_after(target, own_tags, None)
         };
-        let before = select_after(target, target.running_image(image.as_ref()));
-        let after =
-            select_after(target, counts_as.as_ref().map_or(own_tags, OrdinaryTags::as_running));
 
         // The best update that the choice makes unnecessary, or else the running version.
         let passed = before.updates.into_iter().find(|update| !after.updates.contains(update));
-        let running = target.active.map(|active| target.ordinary_tag(active).to_owned());
-        let blocks_up_to = passed.or(running).unwrap_or_else(|| target.live_version().tag);
+        let blocks_up_to = passed.unwrap_or_else(|| version::running_ordinary_tag(target));
+
+        let counted_tag = counts_as.as_ref().map_or(candidate.tag.as_str(), OrdinaryTags::tag);
+        let is_commit = target.settings.repo.is_registry()
+            && counted_tag.split(SEPARATORS).any(may_be_commit)
+            && version_of(counted_tag, &target.settings.tag_pattern).is_none()
+            && !candidate.tag.is_digest();
+        let is_followed_by_releases =
+            !target.settings.is_manual && after.above_range.is_none() && !is_commit;
+
+        // Naming the running tag again changes no image, so nothing can stand in its way.
+        let ends_miscount = target.miscount().is_some();
+        let only_ends_miscount = ends_miscount && is_running;
+        let needs_force =
+            if only_ends_miscount { Vec::new() } else { checks::needing_force(target, &candidate) };
 
         Ok(Self {
             images,
             passes_over: checks::replaced(target, &candidate),
-            needs_force: checks::needing_force(target, &candidate),
+            needs_force,
             successor: after.chosen().map(|next| next.tag.clone()),
             is_held: !checks::holds(target).is_empty(),
+            is_followed_by_releases,
+            above_range: after.above_range,
+            counted: counts_as.as_ref().and_then(|tags| describe_count(target, tags, &release)),
+            ends_miscount,
             counts_as,
+            release,
             blocks_up_to: blocks_up_to.into(),
             candidate,
         })
@@ -93,8 +132,47 @@ impl Choice {
 
     /// The published version because of which the target must be held.
     pub fn needs_hold_against(&self) -> Option<&VersionId> {
-        if self.is_held { None } else { self.successor.as_ref() }
+        let wants_successor = self.ends_miscount && self.images.is_empty();
+        if self.is_held || wants_successor { None } else { self.successor.as_ref() }
     }
+}
+
+/// Refuses a version that is lower than one which waits for its turn. It would be refused a moment
+/// later too, and the slower of two CI jobs must not win.
+fn check_accepted_request(target: &Target<'_>, candidate: &Candidate) -> Result<(), Refusal> {
+    let Some(waiting) = state::accepted_candidate(target) else { return Ok(()) };
+    let counts_as = target.choice_of(&waiting.tag).and_then(|chosen| chosen.counts_as.as_ref());
+    let waiting_tag = counts_as.map_or(waiting.tag.as_str(), OrdinaryTags::tag);
+    if !version::is_lower(target, &candidate.tag, waiting_tag) {
+        return Ok(());
+    }
+
+    Err(Refusal::other(format!(
+        "{} comes before {}, which Belay has already accepted and will deploy next",
+        candidate.tag, waiting.tag
+    )))
+}
+
+/// Names the version and not a tag, because the tag that a choice counts as need not exist.
+fn describe_count(
+    target: &Target<'_>,
+    tags: &OrdinaryTags,
+    release: &ReleaseCheck,
+) -> Option<String> {
+    let Some(version) = version_of(tags.tag(), &target.settings.tag_pattern) else {
+        let text = "no version, like the tag that it replaces";
+        return (!target.settings.is_manual).then(|| text.to_owned());
+    };
+
+    let version = version.to_semver();
+    Some(match release {
+        ReleaseCheck::Known(OrdinaryRelease::Existed | OrdinaryRelease::Unknown) => {
+            format!("version {version}")
+        }
+        ReleaseCheck::Known(OrdinaryRelease::Missing) | ReleaseCheck::Ask(_) => format!(
+            "version {version}; if that is not published yet, it replaces this tag once it is"
+        ),
+    })
 }
 
 fn why_nothing_deploys(target: &Target<'_>) -> Option<String> {
@@ -120,7 +198,11 @@ fn why_nothing_deploys(target: &Target<'_>) -> Option<String> {
 }
 
 /// What Belay would select after this version, once every wait that ends by itself is over.
-fn select_after(target: &Target<'_>, running: RunningImage<'_>) -> Selection {
+fn select_after(
+    target: &Target<'_>,
+    running: RunningImage<'_>,
+    chosen: Option<ChosenTag<'_>>,
+) -> Selection {
     let settings = TargetSettings {
         hold: None,
         is_frozen: false,
@@ -131,11 +213,11 @@ fn select_after(target: &Target<'_>, running: RunningImage<'_>) -> Selection {
     let lasting: Vec<_> =
         checks::all_blocks(target).filter(|block| block.until.is_none()).cloned().collect();
 
-    let no_versions = Versions::default();
     let context = SelectionContext {
-        releases: target.versions().unwrap_or(&no_versions),
+        releases: &target.last_known_versions(),
         prefix: &target.operator.prefix,
         running,
+        chosen,
         blocks: &lasting,
         allowed: target.unused_allow(),
         missing_images: &BTreeMap::new(),

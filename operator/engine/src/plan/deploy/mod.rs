@@ -6,12 +6,16 @@
 mod answer;
 mod checks;
 mod choice;
+mod notes;
+mod ordinary;
 mod state;
 mod version;
 
 pub use self::choice::Choice;
 pub(super) use self::{
     answer::{accept, end_earlier_hold, refuse},
+    notes::{describe_miscount, explain_choice},
+    ordinary::ReleaseCheck,
     state::{
         accepted_candidate, accepted_for, later_hold, request_that_applied, unanswered, why_closed,
     },

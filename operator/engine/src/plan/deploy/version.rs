@@ -1,12 +1,17 @@
 //! Finds the version that a person means by a tag, and relates it to the running one.
 
+use belay_api::Release;
+
 use crate::{
-    deploy::{OrdinaryTags, Refusal},
+    deploy::{
+        Refusal,
+        numbers::{has_form_of, version_in_choice, version_of},
+    },
     history::{first_image, images, tag, version},
     image::{ImageRef, is_tag},
-    plan::target_view::Target,
+    plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
-    version::{Rank, Version, VersionId},
+    version::{Version, VersionId},
 };
 
 pub(super) fn candidate(target: &Target<'_>, version: &str, image_tag: &str) -> Candidate {
@@ -31,8 +36,9 @@ pub(super) fn resolve(target: &Target<'_>, typed: &str) -> Result<Candidate, Ref
 
     let form = target.tag_form();
     let is_github = !target.settings.repo.is_registry();
-    let listed = target.versions().into_iter().flat_map(|versions| &versions.items);
-    let known = listed.filter(|listed| !listed.draft).map(|listed| listed.tag.as_str());
+    let versions = target.last_known_versions();
+    let known =
+        versions.items.iter().filter(|listed| !listed.draft).map(|listed| listed.tag.as_str());
     let known: Vec<_> =
         known.filter_map(|tag| Some((tag, target.image_tag(&form, tag)?))).collect();
 
@@ -46,7 +52,8 @@ pub(super) fn resolve(target: &Target<'_>, typed: &str) -> Result<Candidate, Ref
     // The release may be newer than the last poll.
     let is_like_release = is_github && typed.starts_with('v') && Version::parse(typed).is_some();
     if is_like_release && let Some(image_tag) = target.image_tag(&form, typed) {
-        return Ok(candidate(target, typed, &image_tag));
+        let version = recorded_version(target, &image_tag).unwrap_or(typed);
+        return Ok(candidate(target, version, &image_tag));
     }
 
     if !is_tag(typed) {
@@ -59,7 +66,20 @@ pub(super) fn resolve(target: &Target<'_>, typed: &str) -> Result<Candidate, Ref
             "{member} runs another variant of the image, so name a release instead of an image's tag"
         )));
     }
-    Ok(candidate(target, typed, typed))
+    Ok(candidate(target, recorded_version(target, typed).unwrap_or(typed), typed))
+}
+
+/// The version under which an image has a Release already. Its history and its block are there, so
+/// it must not get a second name.
+fn recorded_version<'a>(target: &Target<'a>, image_tag: &str) -> Option<&'a str> {
+    let has_tag =
+        |image: &str| image.parse::<ImageRef>().is_ok_and(|image| image.tag() == Some(image_tag));
+    let of_peers = target.peers.iter().flat_map(Member::releases);
+    let release = target.releases().chain(of_peers).find(|release| {
+        let is_tried = target.has_run(release) || target.block(release).is_some();
+        is_tried && first_image(release).is_some_and(has_tag) && !version(release).is_digest()
+    })?;
+    Some(tag(release))
 }
 
 fn resolve_digest(target: &Target<'_>, fixed_tag: &str, typed: &str) -> Option<Candidate> {
@@ -95,39 +115,76 @@ fn member_with_other_variant<'a>(target: &Target<'a>) -> Option<&'a str> {
     Some(peers.find(|peer| peer.active.and_then(first_image).is_some_and(differs))?.name)
 }
 
-/// The version in a tag, even if the tag does not match the target's pattern.
-fn version_in(target: &Target<'_>, tag: &str) -> Option<Version> {
-    let pattern = &target.settings.tag_pattern;
-    let version = Version::find(pattern.version_of(tag).unwrap_or(tag))?;
-    if version.is_only_a_commit(pattern) { None } else { Some(version) }
+/// The running version's tag, or the one that it counts as.
+pub(super) fn running_ordinary_tag(target: &Target<'_>) -> String {
+    match target.active {
+        Some(active) => target.ordinary_tag(active).to_owned(),
+        None => target.live_version().tag,
+    }
 }
 
-/// The version that this target or another member runs, if the candidate is lower. Only the numbers
-/// count. Digests have no order, so one is lower if it has led to the running one.
+/// The version in a tag that is to replace the tag `running`, if it has one.
+pub(super) fn version_in(target: &Target<'_>, tag: &str, running: &str) -> Option<Version> {
+    let pattern = &target.settings.tag_pattern;
+    // A project on GitHub may follow `v1.9` with `v2`.
+    let is_release = !target.settings.repo.is_registry()
+        && target.listed_version(tag).is_some_and(|listed| !listed.prerelease);
+    let own = Version::parse(tag).filter(|version| is_release && !version.has_suffix());
+    own.or_else(|| version_in_choice(tag, running, pattern))
+}
+
+/// Whether `named` is a version that the target follows, while `running` only has a ticket's number
+/// or a date. Such a tag can come from a chart's values, without a record of what it counts as.
+pub(super) fn ends_odd_tag(target: &Target<'_>, named: &str, running: &str) -> bool {
+    let settings = &target.settings;
+    let pattern = &settings.tag_pattern;
+    let is_followed = |tag: &str| match &settings.range {
+        Some(range) => version_of(tag, pattern).is_some_and(|version| range.contains(&version)),
+        None => target.listed_version(tag).is_some(),
+    };
+
+    let is_plain = Version::parse(named).is_some_and(|version| !version.has_suffix());
+    is_plain
+        && version_in(target, named, running).is_some()
+        && version_of(running, pattern).is_some()
+        && version_in_choice(running, named, pattern).is_none()
+        && (settings.is_manual || (is_followed(named) && !is_followed(running)))
+}
+
+/// Whether the tag `named` has lower numbers than the tag `other`.
+pub(super) fn is_lower(target: &Target<'_>, named: &str, other: &str) -> bool {
+    let Some(version) = version_in(target, named, other) else { return false };
+    let other_version = version_of(other, &target.settings.tag_pattern);
+    other_version.is_some_and(|other| other.has_higher_numbers_than(&version))
+        && !ends_odd_tag(target, named, other)
+}
+
+/// The version that this target or another member runs, if the candidate comes before it. Of a
+/// version, only the numbers count.
 pub(super) fn running_above(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
     let live = target.live_version().tag;
+
+    // Digests have no order, and in the mode `manual` an old CI job must not deploy its commit
+    // again. So these come before the running version if they have led to it.
+    if (candidate.tag.is_digest() || target.settings.is_manual) && live != candidate.tag {
+        let has_led_here = |release: &&Release| {
+            tag(release) == candidate.tag && !candidate.rank.is_above(&target.live_version().rank)
+        };
+        if target.lineage().iter().any(has_led_here) {
+            return Some(live);
+        }
+    }
     if candidate.tag.is_digest() {
-        let has_led_here = target.lineage().iter().any(|release| tag(release) == candidate.tag);
-        return (has_led_here && live != candidate.tag).then_some(live);
+        return None;
     }
 
-    let named = version_in(target, &candidate.tag)?;
-    let own =
-        (live.as_str(), target.active.map_or(live.as_str(), |active| target.ordinary_tag(active)));
-    let peers = target.peers.iter().filter_map(|peer| peer.active);
-    let mut running =
-        [own].into_iter().chain(peers.map(|active| (tag(active), target.ordinary_tag(active))));
-    let (higher, _) = running.find(|(_, ordinary)| {
-        version_in(target, ordinary).is_some_and(|running| {
-            is_of_same_product(&named, &running) && running.has_higher_numbers_than(&named)
-        })
-    })?;
-    Some(higher.to_owned())
-}
-
-/// `pr-123` is not a version of the application, while `hotfix-1.4.2` is.
-fn is_of_same_product(named: &Version, running: &Version) -> bool {
-    named.product() == running.product() || named.number(1) > 0 || named.number(2) > 0
+    if is_lower(target, &candidate.tag, &running_ordinary_tag(target)) {
+        return Some(live);
+    }
+    let mut peers = target.peers.iter().filter_map(|peer| peer.active);
+    let higher =
+        peers.find(|active| is_lower(target, &candidate.tag, target.ordinary_tag(active)))?;
+    Some(tag(higher).to_owned())
 }
 
 /// Whether the candidate's tags are of the kind that the target follows.
@@ -142,28 +199,21 @@ pub(super) fn is_of_followed_kind(target: &Target<'_>, candidate: &Candidate) ->
     let afterwards = target
         .identify_version(RunningImage { release_tag, image_tag: Some(&candidate.image_tag) });
 
+    // Selection trusts whatever GitHub calls a release. A tag that a person makes up must prove
+    // more, because `517-fix` looks like a build of version 517.
+    let pattern = &target.settings.tag_pattern;
+    let running_tag = running_ordinary_tag(target);
+    let is_release = release_tag.is_some() && !listed.prerelease;
+    let has_ordinary_numbers = version_of(&candidate.tag, pattern).is_none()
+        || target.settings.repo.is_registry()
+        || has_form_of(&candidate.tag, &running_tag, pattern)
+        || (is_release && version_in(target, &candidate.tag, &running_tag).is_some());
+
     candidate.tag.is_digest()
-        || (running.is_like(listed, &target.settings)
+        || (has_ordinary_numbers
+            && running.is_like(listed, &target.settings)
             && afterwards.form.template() == running.form.template()
             && (afterwards.rank.version.is_some() || running.rank.version.is_none())
             && target.image_tag(&running.form, &candidate.tag).as_ref()
                 == Some(&candidate.image_tag))
-}
-
-/// The tags that the candidate will count as, unless its own can stand for themselves.
-pub(super) fn ordinary_tags(target: &Target<'_>, candidate: &Candidate) -> Option<OrdinaryTags> {
-    let running = target.live_version().rank;
-    let rank = Rank::from_undated_tag(&candidate.tag, &target.settings.tag_pattern);
-    if is_of_followed_kind(target, candidate) && !rank.is_below(&running) {
-        return None;
-    }
-
-    let named = version_in(target, &candidate.tag).filter(|named| {
-        running
-            .version
-            .as_ref()
-            .map_or(named.product().is_empty(), |running| is_of_same_product(named, running))
-    });
-    let image = target.asked_image();
-    Some(OrdinaryTags::new(target.running_image(image.as_ref()), named.as_ref()))
 }

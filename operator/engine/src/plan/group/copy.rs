@@ -47,6 +47,10 @@ impl<'r> ReleaseCopy<'r> {
             }
             // With a fixed tag, an image can be derived only from a digest.
             Some(_) => return None,
+            // Such a version is named after its image's tag, which no form applies to.
+            None if target.has_no_order(original) && target.choice_of(tag(original)).is_some() => {
+                tag(original).to_owned()
+            }
             None => target.image_tag(&target.tag_form(), tag(original))?,
         };
         let next_images = target.next_images(tag(original), &image_tag).ok()?;

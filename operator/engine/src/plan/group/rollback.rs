@@ -71,14 +71,15 @@ impl<'t> MemberRollback<'t> {
         let concerns_own = block.from.tag == tag(own)
             || ((is_by_person || has_skipped) && target.blocks_release(block, own));
 
-        // Digests have no order, so any other digest ranks as a step back. A later update of the
-        // member must not be mistaken for one.
-        let has_updated = version(left).is_digest()
+        // Digests and commits have no order, so any other one counts as a step back. A later update
+        // of the member must not be mistaken for one.
+        let has_updated = target.has_no_order(left)
             && !is_same(active, left)
             && open_activation(active)
                 .is_some_and(|open| target.history.is_begun_by_belay(active, open));
         // The order of a chosen tag is Belay's own convention, so the block knows better.
         let is_back = target.rank_of_tag(to).is_downgrade_from(&target.rank(own))
+            || target.has_no_order(own)
             || (block.went_back_to(to)
                 && target.choice_of(to).or(target.choice_of(tag(own))).is_some());
         let has_gone_back = to != tag(own) && !has_updated && is_back;
@@ -192,7 +193,8 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
     // If the version has run here again since the Rollback, that Rollback no longer speaks against
     // it.
     let has_run_again = Some(last_run.start_time.0) > created(&rollback.metadata);
-    let is_due = target.rank(active).is_downgrade_from(&rank)
+    let is_due = (target.is_step_back(left, active) || target.has_no_order(left))
+        && !is_same(left, active)
         && !has_run_again
         && target.block_of_run(left, last_run.ordinal).is_none()
         && !target.is_blocked(left)

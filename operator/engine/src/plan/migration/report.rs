@@ -126,16 +126,16 @@ fn by_version(
     target.rank(left.release).total_cmp(&target.rank(right.release))
 }
 
-/// Whether a migration belongs to a later version than the running one. Digests have no order, so
-/// another digest counts as later unless its Release was created before the active one.
+/// Whether a migration belongs to a later version than the running one. Digests and commits have
+/// no order, so another one counts as later unless its Release was created before the active one.
 fn is_ahead(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bool {
     let rank = target.rank(migration.release);
-    let running = target.live_version().rank;
-    if rank.digest.is_none() {
-        return rank.is_above(&running);
+    let running = target.live_version();
+    if !rank.has_no_order() {
+        return rank.is_above(&running.rank);
     }
 
-    rank != running
+    tag(migration.release) != running.tag
         && target
             .active
             .is_none_or(|active| created(&migration.release.metadata) >= created(&active.metadata))

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     annotations::ContainerName,
     block::{Allowed, Block},
-    history::{activations, images, last_activation, next_ordinal},
+    history::{activations, images, is_named_after_image, last_activation, next_ordinal},
     image::ImageRef,
     plan::{
         IntendedImage, StageOutcome, Step, approval,
@@ -32,7 +32,7 @@ use crate::{
         new_release::{Origin, create_release},
         pause,
         source::registry,
-        target_view::{Target, is_named_after_image},
+        target_view::Target,
     },
     selection::Candidate,
 };

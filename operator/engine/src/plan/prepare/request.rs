@@ -5,16 +5,17 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, target::Gate};
+use belay_api::{Release, annotations::ImageCheck, target::Gate};
 
 use super::{Check, StageOutcome, release};
 use crate::{
-    deploy::{DeployRequest, Refusal, RefusalKind},
+    deploy::{DeployRequest, OrdinaryRelease, Refusal, RefusalKind},
     observed::ImageAnswer,
     plan::{
         Lookup,
-        deploy::{self, Choice},
+        deploy::{self, Choice, ReleaseCheck},
         findings::{ClosedGate, Findings},
+        source::registry,
         target_view::Target,
     },
 };
@@ -42,13 +43,18 @@ pub(super) fn accept(
         Break(outcome) => return outcome,
     };
 
+    let ordinary = match check_ordinary_release(target, request, choice, findings) {
+        Continue(ordinary) => ordinary,
+        Break(outcome) => return outcome,
+    };
+
     let mut undecided = target.peers.iter().filter(|peer| peer.request_for(tag).is_none());
     if let Some(peer) = undecided.find(|peer| peer.is_behind(tag) && !peer.wants(tag)) {
         let message = format!("{} has not found its image yet", peer.name);
         findings.stop_at_gate(tag, ClosedGate::new(Gate::WaitingForGroup, message));
         return StageOutcome::Idle;
     }
-    deploy::accept(target, request, choice, release, findings)
+    deploy::accept(target, request, choice, release, ordinary, findings)
         .map_or(StageOutcome::Idle, StageOutcome::Write)
 }
 
@@ -63,17 +69,54 @@ fn store<'a>(
         return Continue(None);
     }
 
-    // The person may have pushed an image since the registry last said that it was missing.
     for image in &choice.images {
-        if let Some(answer) = target.observed.images.get(image)
-            && answer.read_time() < request.time.min(target.now)
-            && !matches!(answer.value(), Some(ImageAnswer::Throttled { .. }))
-        {
-            findings.look_up(Lookup::Image(image.clone()));
-            return Break(StageOutcome::Undecided);
-        }
+        renew_old_answer(target, request, image, findings)?;
     }
 
     let images = release::next_images(target, &choice.candidate, findings)?;
     Continue(Some(release::store(target, &choice.candidate, images, findings)?))
+}
+
+/// Asks the registry again if its answer is older than the request. The person may have pushed the
+/// image since.
+fn renew_old_answer(
+    target: &Target<'_>,
+    request: &DeployRequest,
+    image: &str,
+    findings: &mut Findings,
+) -> Check {
+    if let Some(answer) = target.observed.images.get(image)
+        && answer.read_time() < request.time.min(target.now)
+        && !matches!(answer.value(), Some(ImageAnswer::Throttled { .. }))
+    {
+        findings.look_up(Lookup::Image(image.to_owned()));
+        return Break(StageOutcome::Undecided);
+    }
+    Continue(())
+}
+
+/// Continues with whether the release exists that the chosen tag counts as.
+fn check_ordinary_release(
+    target: &Target<'_>,
+    request: &DeployRequest,
+    choice: &Choice,
+    findings: &mut Findings,
+) -> Check<OrdinaryRelease> {
+    let image = match &choice.release {
+        ReleaseCheck::Known(release) => return Continue(*release),
+        ReleaseCheck::Ask(image) => image,
+    };
+    if choice.images.is_empty() || target.settings.image_check == ImageCheck::Skip {
+        return Continue(OrdinaryRelease::Unknown);
+    }
+
+    renew_old_answer(target, request, image, findings)?;
+    let Some(answer) = registry::look_up(target, image, findings) else {
+        return Break(StageOutcome::Undecided);
+    };
+    Continue(match answer.value() {
+        Some(ImageAnswer::Missing) => OrdinaryRelease::Missing,
+        Some(ImageAnswer::Present { .. }) => OrdinaryRelease::Existed,
+        _ => OrdinaryRelease::Unknown,
+    })
 }

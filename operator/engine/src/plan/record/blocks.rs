@@ -1,8 +1,8 @@
 //! Blocks a failed Release, and keeps every block and its condition current.
 //!
 //! A block refuses the abandoned version `from`. If it has a `to`, it also refuses the versions
-//! between the two, unless they are digests. Its `ordinal` is that of the activation which ended in
-//! the block, or `MIGRATION_ORDINAL` if a migration has failed.
+//! between the two, unless they have no order. Its `ordinal` is that of the activation which ended
+//! in the block, or `MIGRATION_ORDINAL` if a migration has failed.
 
 use belay_api::{
     Release,
@@ -81,9 +81,9 @@ fn has_recovered(target: &Target<'_>, release: &Release, block: &Block) -> bool 
     }
 
     // The version has come back in another way. That may have been an accident, so it does not
-    // undo a rollback's decision about a whole range of versions. Digests have no such range.
+    // undo a rollback's decision about a whole range of versions. Digests and commits have none.
     let is_from_rollback = block.to.is_some() && block.ordinal != MIGRATION_ORDINAL;
-    let has_range = is_from_rollback && !version(release).is_digest();
+    let has_range = is_from_rollback && !target.has_no_order(release);
     !has_range
         && is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal)

@@ -13,7 +13,7 @@ use crate::{
 
 /// Adds the note `TagMoved` if somebody has pushed another image to the healthy Release's tag.
 pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
-    let Some(interval) = target.operator.timings.image_recheck_interval else { return };
+    let Some(interval) = target.image_recheck_interval() else { return };
     let healthy = target.active.filter(|active| is_healthy(active));
     let Some(image) = healthy.and_then(|active| images(active).first()) else { return };
     let Some(original) = &image.digest else { return };

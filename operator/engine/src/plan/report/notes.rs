@@ -129,7 +129,7 @@ pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) ->
 /// say about a `tag-template` that the user wrote, or about the plain `{version}`, which most
 /// targets have and `kubectl release why` assumes.
 fn describe_derived_form(target: &Target<'_>) -> Option<String> {
-    if target.settings.repo.fixed_tag().is_some() {
+    if target.settings.repo.fixed_tag().is_some() || target.settings.is_manual {
         return None;
     }
 
@@ -137,8 +137,12 @@ fn describe_derived_form(target: &Target<'_>) -> Option<String> {
     let Some(template) = form.template() else { return Some("unclear".to_owned()) };
     let is_derived = target.settings.tag_template.is_none() && *template != TagTemplate::default();
     let text = if is_derived && target.settings.repo.is_registry() {
-        let running = target.asked_image()?;
-        format!("like {}", running.tag()?)
+        // The tag that a choice counts as need not exist.
+        let image = target.asked_image()?;
+        match target.running_choice() {
+            Some(chosen) => format!("like the tags before {}", chosen.tag),
+            None => format!("like {}", image.tag()?),
+        }
     } else {
         template.to_string()
     };

@@ -165,6 +165,13 @@ fn candidates(
             ..new
         });
     }
+
+    // While the source is down, only the version that a person has named is selected.
+    if target.versions().is_none() {
+        let others = stored.iter().filter(|old| selected.iter().all(|new| new.tag != old.tag));
+        statuses.extend(others.cloned());
+        statuses.truncate(limits::CANDIDATES);
+    }
     statuses
 }
 
@@ -229,7 +236,7 @@ fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
 
 /// The status's field `forge`, which is the state of GitHub's rate limit.
 fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
-    if target.settings.repo.is_registry() {
+    if target.settings.repo.is_registry() || target.settings.is_manual {
         return None;
     }
 

@@ -194,7 +194,7 @@ fn report_deleted_destination(
     destinations: &[&Release],
     findings: &mut Findings,
 ) {
-    let Some(interval) = target.operator.timings.image_recheck_interval else { return };
+    let Some(interval) = target.image_recheck_interval() else { return };
     let Some(previous) = destinations.first() else { return };
     let Some(run) = open_activation(active) else { return };
     let Some(image) = images(previous).first() else { return };

@@ -77,6 +77,10 @@ pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
 }
 
 fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
+    if target.settings.is_manual {
+        return None;
+    }
+
     let repo = &target.settings.repo;
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
     let polled = target.observed.source.get();

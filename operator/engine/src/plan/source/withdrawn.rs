@@ -219,7 +219,7 @@ fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
 }
 
 fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> Presence {
-    let Some(interval) = target.operator.timings.image_recheck_interval else {
+    let Some(interval) = target.image_recheck_interval() else {
         return Presence::Present;
     };
     let repo = &target.settings.repo;

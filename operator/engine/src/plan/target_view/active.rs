@@ -21,6 +21,9 @@ use crate::{
 /// How long after a workload's creation a restore from backup may still be creating its Releases.
 const RESTORE_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
+/// The field manager of `kubectl apply` without `--server-side`.
+pub(crate) const CLIENT_SIDE_APPLY: &str = "kubectl-client-side-apply";
+
 /// A Release whose image another field manager has replaced.
 pub(crate) struct Replaced<'a> {
     pub(crate) release: &'a Release,
@@ -132,6 +135,20 @@ impl<'a> Target<'a> {
 
         let ended = end_time(activation)?;
         Some(Replaced { release, activation, ended })
+    }
+
+    /// The Release that a file has deployed last, if `kubectl apply` writes as `manager`.
+    pub(crate) fn release_of_file(&self, manager: &str) -> Option<&'a Release> {
+        let writers = [manager, CLIENT_SIDE_APPLY, "kubectl-create"];
+        let runs = self
+            .releases()
+            .flat_map(|release| activations(release).iter().map(move |run| (release, run)));
+        let from_files = runs.filter(|(_, run)| {
+            run.end_time.is_some()
+                && run.initiator.as_deref().is_some_and(|initiator| writers.contains(&initiator))
+        });
+        let (release, _) = from_files.max_by_key(|(_, run)| (&run.start_time, &run.end_time))?;
+        Some(release)
     }
 
     /// Whether a run was on this workload, and not on a deleted one of the same name or another one

@@ -45,12 +45,15 @@ impl<'a> Target<'a> {
     /// Whether a block is in force and refuses this version.
     pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
         // A tag that a person has chosen after a rollback was not among those that it passed.
-        let is_later_hotfix = block.from.tag != tag
+        let is_later_hotfix = !block.is_for(tag)
             && self.choice_of(tag).is_some_and(|chosen| {
                 chosen.counts_as.is_some()
                     && block.abandoned_at.is_none_or(|left| left <= chosen.time)
             });
+        // Without a source, no publication time will ever place a commit within the range.
+        let is_other_commit = self.settings.is_manual && rank.has_no_order() && !block.is_for(tag);
         !is_later_hotfix
+            && !is_other_commit
             && block.is_in_effect_at(self.now)
             && block.covers(tag, rank, &self.settings.tag_pattern)
     }
@@ -124,7 +127,7 @@ impl<'a> Target<'a> {
         // Without a publication time, a Release counts as a hotfix, which the block does not cover,
         // if it was created after the target left the blocked version.
         let is_hotfix = rank.published.is_none()
-            && block.from.tag != tag(release)
+            && !block.is_for(tag(release))
             && block.abandoned_at.is_some_and(|left| created(&release.metadata) > Some(left));
         self.covers(block, tag(release), &rank) && !is_hotfix
     }

@@ -4,8 +4,10 @@ use belay_api::Release;
 
 use super::Target;
 use crate::{
-    deploy::{Chosen, OrdinaryTags},
+    deploy::{Chosen, OrdinaryTags, correct_miscounts},
     history::tag,
+    selection::ChosenTag,
+    version::Version,
 };
 
 impl<'a> Target<'a> {
@@ -15,7 +17,9 @@ impl<'a> Target<'a> {
             let chosen = Chosen::from_release(release, &self.operator.prefix)?;
             chosen.applies_to(release).then_some((release, chosen))
         });
-        choices.collect()
+        let mut choices: Vec<_> = choices.collect();
+        correct_miscounts(&mut choices, &self.settings.tag_pattern);
+        choices
     }
 
     pub(crate) fn choice_of(&self, version: &str) -> Option<&Chosen> {
@@ -30,10 +34,24 @@ impl<'a> Target<'a> {
 
     /// A Release's tag, or the one that it counts as.
     pub(crate) fn ordinary_tag<'s>(&'s self, release: &'s Release) -> &'s str {
-        match self.counts_as(release) {
-            Some(tags) => tags.release_tag.as_ref().unwrap_or(&tags.image_tag),
-            None => tag(release),
+        self.counts_as(release).map_or(tag(release), OrdinaryTags::tag)
+    }
+
+    /// The running tag, if it counts as another one.
+    pub(crate) fn running_choice(&self) -> Option<ChosenTag<'a>> {
+        let tag = tag(self.active?);
+        let chosen = self.choice_of(tag).filter(|chosen| chosen.counts_as.is_some())?;
+        Some(ChosenTag { tag, is_preview: chosen.is_preview() })
+    }
+
+    /// The version that Belay 0.3.0 counted the running tag as by mistake, until a person has run
+    /// `deploy` again.
+    pub(crate) fn miscount(&self) -> Option<&Version> {
+        let accepted = self.request.as_ref().and_then(|request| request.acceptance());
+        if accepted.is_some_and(|accepted| accepted.ends_miscount) {
+            return None;
         }
+        self.choice_of(tag(self.active?))?.miscounted_as.as_ref()
     }
 
     /// Whether a person has chosen the running version although the present hold was in place.

@@ -275,10 +275,13 @@ impl<'a> Member<'a> {
             // A failed migration of an earlier release does not keep the member from taking this
             // release.
             None => {
-                let is_stalled = self
-                    .conditions
-                    .stall
-                    .is_some_and(|stall| stall.reason != Some(StalledReason::MigrationFailed));
+                // A version that a person has named needs neither the source nor a healthy start.
+                let is_named = self.request_for(tag).is_some();
+                let is_stalled = self.conditions.stall.is_some_and(|stall| match stall.reason {
+                    Some(StalledReason::MigrationFailed) => false,
+                    Some(StalledReason::SourceUnavailable | StalledReason::Broken) => !is_named,
+                    _ => true,
+                });
                 !is_stalled && self.failed_write().is_none()
             }
             Some(gate) => gate.known().is_some_and(|gate| !gate.holds_group()),

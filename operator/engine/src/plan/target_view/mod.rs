@@ -10,6 +10,7 @@ mod helm_upgrade;
 mod images;
 mod lineage;
 mod member;
+mod order;
 mod owners;
 mod rebuild;
 mod route;
@@ -27,12 +28,12 @@ use jiff::Timestamp;
 
 use self::helm_upgrade::UpgradeMarks;
 pub(super) use self::{
-    active::Replaced,
+    active::{CLIENT_SIDE_APPLY, Replaced},
     member::Member,
     owners::UNKNOWN_MANAGER,
     rebuild::Rebuild,
     stored::StoredConditions,
-    versions::{RankedTag, is_named_after_image},
+    versions::RankedTag,
 };
 use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{

@@ -9,7 +9,7 @@ use belay_api::{Release, reasons::Rejection};
 
 use super::Target;
 use crate::{
-    history::{images, is_proven, is_same, name, tag, version},
+    history::{images, is_proven, is_same, name, tag},
     observed::Registries,
 };
 
@@ -49,9 +49,9 @@ impl<'a> Target<'a> {
     /// The Releases that a Rollback may go to without force, in the order in which it tries them.
     pub(crate) fn destinations(&self, from: &'a Release) -> Vec<&'a Release> {
         let mut lineage = self.lineage();
-        // A block refuses a range of versions, but digests have no order and so no range.
-        if version(from).is_digest() {
-            self.drop_skipped_digests(&mut lineage);
+        // A block refuses a range of versions, but digests and commits have no order.
+        if self.has_no_order(from) {
+            self.drop_skipped(&mut lineage);
         }
         if let Some(index) = lineage.iter().position(|release| is_same(release, from)) {
             lineage.truncate(index);
@@ -67,7 +67,8 @@ impl<'a> Target<'a> {
             .rev()
             .filter(|release| {
                 is_proven(release)
-                    && !self.rank(release).is_above(&rank)
+                    && (!self.rank(release).is_above(&rank)
+                        || self.was_replaced_by_choice(release, from))
                     && !self.is_blocked_in_group(release)
                     && !self.history.is_active(release)
                     && self.has_followed_repositories(release)
@@ -81,10 +82,10 @@ impl<'a> Target<'a> {
         destinations.first().copied()
     }
 
-    /// Removes the digests that another member's rollback has skipped, even if this target has not
+    /// Removes the Releases that another member's rollback has skipped, even if this target has not
     /// followed that rollback yet. They lie between the two ends of that member's block: `from` is
-    /// the digest that it left, and `to` is the one that it went back to.
-    fn drop_skipped_digests(&self, lineage: &mut Vec<&Release>) {
+    /// the one that it left, and `to` is the one that it went back to.
+    fn drop_skipped(&self, lineage: &mut Vec<&Release>) {
         for (_, block) in self.peers.iter().flat_map(|peer| &peer.blocks) {
             if let Some(end) = &block.to
                 && let Some(to) = position_of(lineage, &end.tag)

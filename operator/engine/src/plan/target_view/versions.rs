@@ -1,17 +1,16 @@
 //! Relates Releases and image tags to the published versions.
 
-use std::cmp::Ordering;
+use std::{borrow::Cow, cmp::Ordering};
 
-use belay_api::Release;
+use belay_api::{Duration, Release};
 use jiff::Timestamp;
 
 use super::Target;
 use crate::{
     annotations::Hold,
-    history::tag,
+    history::{is_named_after_image, tag},
     image::ImageRef,
     observed::SourceAnswer,
-    plan::common::objects::FROM_IMAGE,
     selection::{ListedVersion, Pin, RunningImage, RunningVersion, TagForm, Versions},
     version::{Rank, VersionId},
 };
@@ -23,8 +22,14 @@ pub(crate) struct RankedTag {
 }
 
 impl<'a> Target<'a> {
-    /// The published versions, if the source has answered.
+    /// The published versions, if the source has answered. In the mode `manual` there are none.
     pub(crate) fn versions(&self) -> Option<&'a Versions> {
+        static NO_VERSIONS: Versions =
+            Versions { items: Vec::new(), latest: None, truncated: false };
+        if self.settings.is_manual {
+            return Some(&NO_VERSIONS);
+        }
+
         match self.observed.source.value()? {
             SourceAnswer::Found { releases, .. } => {
                 // If the fixed tag points to a mere rebuild of a Release's image, the plan acts as
@@ -33,6 +38,20 @@ impl<'a> Target<'a> {
             }
             _ => None,
         }
+    }
+
+    /// The published versions. While the source is down, these are the ones that the status lists.
+    pub(crate) fn last_known_versions(&self) -> Cow<'a, Versions> {
+        match self.versions() {
+            Some(versions) => Cow::Borrowed(versions),
+            None => Cow::Owned(Versions::from_candidates(self.stored_candidates(), self.now)),
+        }
+    }
+
+    /// How often to check that the registry still has an image. In the mode `manual`, a target at
+    /// rest sends no requests.
+    pub(crate) fn image_recheck_interval(&self) -> Option<Duration> {
+        self.operator.timings.image_recheck_interval.filter(|_| !self.settings.is_manual)
     }
 
     /// The version that the fixed tag points to, with its digest.
@@ -65,7 +84,8 @@ impl<'a> Target<'a> {
     pub(crate) fn rank_of_tag(&self, tag: &str) -> Rank {
         let pattern = &self.settings.tag_pattern;
         let of_choice = self.choice_of(tag).and_then(|chosen| chosen.rank(pattern));
-        of_choice.unwrap_or_else(|| Rank::from_tag(tag, pattern, self.published(tag)))
+        let own = || Rank::from_tag(tag, pattern, self.published(tag)).without_commit(pattern);
+        of_choice.unwrap_or_else(own)
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
@@ -148,7 +168,7 @@ impl<'a> Target<'a> {
         let version =
             self.identify_version(RunningImage { release_tag: pinned.as_deref(), image_tag });
         let tag = version.tag.unwrap_or_else(|| image_tag.unwrap_or(image).to_owned());
-        RankedTag { tag, rank: version.rank }
+        RankedTag { tag, rank: version.rank.without_commit(&self.settings.tag_pattern) }
     }
 
     /// Whether a followed container has the bare tag, which is the fixed tag without a digest.
@@ -166,9 +186,4 @@ impl<'a> Target<'a> {
         let is_live = image.as_ref().and_then(ImageRef::tag) == Some(held.as_str());
         !is_live && self.active.is_none_or(|active| tag(active) != held)
     }
-}
-
-pub(crate) fn is_named_after_image(release: &Release) -> bool {
-    let revisions = &release.config().revisions;
-    revisions.iter().any(|revision| revision.type_.as_deref() == Some(FROM_IMAGE))
 }

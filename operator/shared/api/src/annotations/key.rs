@@ -100,7 +100,8 @@ table! {
         /// What to do after a failed rollout: `rollback` or `stop`.
         OnFailure = "on-failure", OnWorkload(Value("rollback")),
         /// With `apply`, Belay updates the workload. With `observe`, it only reports which version
-        /// it would deploy.
+        /// it would deploy. With `manual`, it looks for no versions, and deploys only those that
+        /// `kubectl release deploy` names.
         Mode = "mode", OnWorkload(Value("apply")),
         /// Set it to `true` or a tag to stop updates. Rollbacks still work. On a Namespace, `true`
         /// holds all its targets.

@@ -142,6 +142,12 @@ named_values! {
     }
 }
 
+impl Mode {
+    /// The annotation's third value. It counts as [`Self::Apply`], but Belay selects no release,
+    /// and applies only those that `kubectl release deploy` names.
+    pub const MANUAL: &str = "manual";
+}
+
 named_values! {
     "approval";
     /// The smallest update that needs an approval.

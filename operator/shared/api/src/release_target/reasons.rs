@@ -265,8 +265,8 @@ named_values! {
         /// Belay gives new image tags the same form as the running one. The message shows that
         /// form.
         TagFormDerived = "TagFormDerived",
-        /// A release may be newer than the running one, but Belay is not sure, so it does not
-        /// deploy it.
+        /// Belay will not deploy a release that may be the next one, because it is not sure of
+        /// that, or because the running version is above the range.
         NextReleaseUnclear = "NextReleaseUnclear"
             => [Advice("do what the message says, if you want that release")],
         /// The workload names a fixed tag without a digest, so a new pod may pull any image of that

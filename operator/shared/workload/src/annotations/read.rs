@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{AnnotationKey, Approval, DefaultValue, ImageCheck},
+    annotations::{AnnotationKey, Approval, DefaultValue, ImageCheck, Mode},
     limits,
     names::is_dns1123_subdomain,
 };
@@ -94,7 +94,10 @@ pub fn parse_annotations(
     }
 
     match reader.parse_settings(workload, features) {
-        Some(settings) if reader.problems.is_empty() => {
+        Some(mut settings) if reader.problems.is_empty() => {
+            if settings.is_manual {
+                settings.drop_selection();
+            }
             let unknown =
                 reader.unknown_names().take(MAX_REPORTED_UNKNOWN_NAMES).map(excerpt).collect();
             ParsedAnnotations::Followed { settings: Box::new(settings), unknown }
@@ -224,7 +227,7 @@ impl<'a> AnnotationReader<'a> {
         let deadline = self.parse_deadline(workload.progress_deadline);
         let bake = self.parse_duration(Key::Bake);
         let on_failure = self.parse_choice(Key::OnFailure).unwrap_or_default();
-        let mode = self.parse_choice(Key::Mode).unwrap_or_default();
+        let mode = self.parse_mode();
 
         // What a person has stopped or allowed.
         let hold = self.parse_hold(fixed_tag);
@@ -262,6 +265,7 @@ impl<'a> AnnotationReader<'a> {
             fail_fast,
             on_failure,
             mode,
+            is_manual: self.is_manual(),
             hold,
             approval: gates.approval,
             window: gates.window,
@@ -320,6 +324,18 @@ impl<'a> AnnotationReader<'a> {
             let choices: Vec<_> = T::ALL.iter().map(|choice| choice.as_str()).collect();
             text.parse().map_err(|_| format!("expected {}", choices.join(" or ")))
         })
+    }
+
+    fn is_manual(&self) -> bool {
+        self.value(AnnotationKey::Mode) == Some(Mode::MANUAL)
+    }
+
+    fn parse_mode(&mut self) -> Mode {
+        if self.is_manual() {
+            return Mode::Apply;
+        }
+        let parse = |text: &str| text.parse().map_err(|_| "expected apply, observe or manual");
+        self.parse(AnnotationKey::Mode, parse).unwrap_or_default()
     }
 
     fn parse_flag(&mut self, key: AnnotationKey) -> Option<bool> {
@@ -440,7 +456,7 @@ impl<'a> AnnotationReader<'a> {
     fn check_for_registry(&mut self, template: Option<&TagTemplate>) {
         use AnnotationKey as Key;
 
-        if !self.has(Key::Range) && !self.has(Key::TagPattern) {
+        if !self.has(Key::Range) && !self.has(Key::TagPattern) && !self.is_manual() {
             let problem = format!(
                 "a registry has stray tags too, so set {} or {} to say which count",
                 self.prefix.key(Key::Range),

@@ -53,7 +53,10 @@ pub struct TargetSettings {
     /// Whether a rollout fails early even while the workload stays available.
     pub fail_fast: bool,
     pub on_failure: OnFailure,
+    /// The mode `manual` counts as `Apply` here.
     pub mode: Mode,
+    /// Whether Belay looks for no versions, and only deploys those that `deploy` names.
+    pub is_manual: bool,
     pub hold: Option<Hold>,
     /// Whether the namespace is frozen. Unlike `hold`, a freeze lets an update finish that has
     /// already begun.
@@ -75,6 +78,16 @@ pub struct TargetSettings {
 }
 
 impl TargetSettings {
+    /// Drops the settings that choose a version or its hour. The mode `manual` has no use for them,
+    /// but they may stay on the workload for a return to the mode `apply`.
+    pub(super) fn drop_selection(&mut self) {
+        self.range = None;
+        self.prereleases = false;
+        self.min_age = Duration::default();
+        self.approval = None;
+        self.window = None;
+    }
+
     /// Whether an update may be stored as a Release long before it starts. That happens while it
     /// waits for an approval or a window.
     pub fn may_have_waiting_releases(&self) -> bool {

@@ -186,7 +186,7 @@ fn the_deadline_is_that_of_the_workload_unless_written(
 #[case::digest("digest", &["false"])]
 #[case::pause("pause", &["scale-in", "none"])]
 #[case::on_failure("on-failure", &["rollback"])]
-#[case::mode("mode", &["apply"])]
+#[case::mode("mode", &["apply", "manual"])]
 #[case::hold("hold", &["v1.0.0", "web/v1.2.3-rc.1+b4", "nightly", &"1".repeat(128)])]
 #[case::allow("allow", &["1.0.0", "web/v1.2.3-rc.1+b4", "nightly", &"1".repeat(128)])]
 #[case::take_over("take-over", &["helm", "spinnaker,jenkins", "spinnaker, jenkins", "Go-http-client"])]

@@ -74,6 +74,21 @@ impl Rank {
             && version.cmp(other_version) == time.cmp(&other_time).reverse()
     }
 
+    /// Whether nothing says where it stands among other releases, as with a commit or a digest.
+    pub fn has_no_order(&self) -> bool {
+        self.version.is_none() && self.published.is_none()
+    }
+
+    /// Drops a version that is only a commit without letters, as in `sha-8123456`, unless a
+    /// publication time can confirm its order.
+    #[must_use]
+    pub fn without_commit(mut self, pattern: &TagPattern) -> Self {
+        if self.published.is_none() {
+            self.version.take_if(|version| version.is_only_a_commit(pattern));
+        }
+        self
+    }
+
     /// Whether this release is known to be above `other`.
     pub fn is_above(&self, other: &Self) -> bool {
         self.compare(other) == Some(Ordering::Greater)

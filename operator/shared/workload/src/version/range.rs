@@ -71,6 +71,25 @@ fn comparator(op: Op, version: &Version) -> Comparator {
     Comparator { op, major, minor: Some(minor), patch: Some(patch), pre }
 }
 
+impl Range {
+    /// Whether the range ends below `version`, so that no patch of that version is in it.
+    pub fn ends_below(&self, version: &Version) -> bool {
+        let mut next_patch = version.to_semver();
+        next_patch.patch = next_patch.patch.saturating_add(1);
+
+        let is_passed = |bound: &Comparator| {
+            let start = (bound.major, bound.minor.unwrap_or(0), bound.patch.unwrap_or(0));
+            start <= (next_patch.major, next_patch.minor, next_patch.patch)
+                && !matches!(bound.op, Op::Greater | Op::GreaterEq)
+                && !bound.matches(&next_patch)
+        };
+        let mut bounds = self.alternatives.iter().flat_map(|alternative| &alternative.comparators);
+        !self.contains(version)
+            && !self.alternatives.iter().any(|alternative| alternative.matches(&next_patch))
+            && bounds.any(is_passed)
+    }
+}
+
 /// Whether the comparator names this version with some suffix, as `>=2.0.0-rc.2` does for 2.0.0.
 fn names_suffix_of(comparator: &Comparator, version: &semver::Version) -> bool {
     !comparator.pre.is_empty()
@@ -215,6 +234,22 @@ mod tests {
 
         assert_eq!(text, expected);
         assert!(!text.parse::<Range>().unwrap().contains(&highest));
+    }
+
+    #[rstest]
+    #[case("^1", "2.0.0", true)]
+    #[case("~1.4", "1.5.0", true)]
+    #[case(">=1, <2", "2.0.0", true)]
+    #[case("^1", "1.9.0", false)]
+    #[case("^2", "1.9.0", false)]
+    #[case(">1.2.0", "1.2.0", false)]
+    #[case("^1, <=1.1.0 || ^1, >1.3.0", "1.3.0", false)]
+    fn a_range_ends_below_a_version_if_its_next_patch_is_shut_out(
+        #[case] range: Range,
+        #[case] version: &str,
+        #[case] expected: bool,
+    ) {
+        assert_eq!(range.ends_below(&Version::parse(version).unwrap()), expected);
     }
 
     #[rstest]

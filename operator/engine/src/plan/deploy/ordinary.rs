@@ -1,0 +1,119 @@
+//! Works out which ordinary release a chosen tag counts as, and whether that release exists.
+//!
+//! `1.5.0-pr12` may be a preview of 1.5.0, or a fix on top of it. Only the first may be replaced by
+//! 1.5.0, so Belay finds out which it is when the tag is chosen.
+
+use super::version;
+use crate::{
+    deploy::{OrdinaryRelease, OrdinaryTags, numbers::version_of},
+    plan::target_view::Target,
+    selection::{Candidate, ListedVersion},
+    version::{Rank, TagParts, Version, VersionId},
+};
+
+/// What is known about the release that a chosen tag counts as.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::plan) enum ReleaseCheck {
+    Known(OrdinaryRelease),
+    /// The source does not list it, but the list may be old or incomplete. So the registry is asked
+    /// for this image.
+    Ask(String),
+}
+
+/// The tags that the candidate will count as, unless its own can stand for themselves.
+pub(super) fn tags_of(target: &Target<'_>, candidate: &Candidate) -> Option<OrdinaryTags> {
+    let running = target.live_version();
+    let rank = Rank::from_undated_tag(&candidate.tag, &target.settings.tag_pattern)
+        .without_commit(&target.settings.tag_pattern);
+    let is_ordinary =
+        version::is_of_followed_kind(target, candidate) && !rank.is_below(&running.rank);
+    let running_tag = version::running_ordinary_tag(target);
+    if is_ordinary || version::ends_odd_tag(target, &candidate.tag, &running_tag) {
+        return None;
+    }
+
+    let named = version::version_in(target, &candidate.tag, &running_tag);
+    let image = target.asked_image();
+    let mut tags = OrdinaryTags::new(target.running_image(image.as_ref()), named.as_ref());
+    if let Some(named) = &named
+        && ends_suffix(target, &candidate.tag, named)
+        && let Some(TagParts { prefix, numbers, .. }) = TagParts::parse(&tags.image_tag)
+    {
+        tags = OrdinaryTags { release_tag: None, image_tag: format!("{prefix}{numbers}") };
+    }
+
+    let is_itself = tags.image_tag == candidate.image_tag && !rank.is_below(&running.rank);
+    if is_itself { None } else { Some(tags) }
+}
+
+/// Whether a plain version ends the suffix of the running tag. It does unless the registry has that
+/// version or a later one with the suffix, as it has with `-alpine` and has not with `-hotfix`.
+fn ends_suffix(target: &Target<'_>, chosen: &str, named: &Version) -> bool {
+    let settings = &target.settings;
+    let is_plain = Version::parse(chosen).is_some_and(|version| !version.has_suffix());
+    let is_form_derived = settings.tag_template.is_none() && !settings.has_tag_pattern;
+    let has_successor = |listed: &ListedVersion| {
+        version_of(&listed.tag, &settings.tag_pattern)
+            .is_some_and(|version| !named.has_higher_numbers_than(&version))
+    };
+
+    settings.repo.is_registry()
+        && is_plain
+        && is_form_derived
+        && !releases_like_running(target).iter().any(has_successor)
+}
+
+/// The final releases that have the form of the running one.
+fn releases_like_running(target: &Target<'_>) -> Vec<ListedVersion> {
+    let image = target.asked_image();
+    let running = target.identify_version(target.running_image(image.as_ref()));
+    let is_final = |listed: &ListedVersion| {
+        let version = version_of(&listed.tag, &target.settings.tag_pattern);
+        !listed.draft && !listed.prerelease && version.is_some_and(|own| !own.is_prerelease())
+    };
+
+    let mut releases = target.last_known_versions().into_owned().items;
+    releases.retain(|listed| is_final(listed) && running.is_like(listed, &target.settings));
+    releases
+}
+
+/// The published release that has the numbers of these tags.
+pub(super) fn listed_release(target: &Target<'_>, tags: &OrdinaryTags) -> Option<VersionId> {
+    let pattern = &target.settings.tag_pattern;
+    let counted = version_of(tags.tag(), pattern)?;
+    let mut releases = releases_like_running(target).into_iter().map(|listed| listed.tag);
+    releases.find(|tag| {
+        version_of(tag, pattern).is_some_and(|own| own.has_same_numbers_or_is_commit(&counted))
+    })
+}
+
+pub(super) fn has_run(target: &Target<'_>, version: &str) -> bool {
+    target.release_of(version).is_some_and(|release| target.has_run(release))
+}
+
+/// Whether the release of these tags exists.
+pub(super) fn check_release(target: &Target<'_>, tags: Option<&OrdinaryTags>) -> ReleaseCheck {
+    let pattern = &target.settings.tag_pattern;
+    let Some(tags) = tags.filter(|tags| version_of(tags.tag(), pattern).is_some()) else {
+        return ReleaseCheck::Known(OrdinaryRelease::Existed);
+    };
+
+    let earlier = target.running_choice().and_then(|running| target.choice_of(running.tag));
+    let has_running_existed =
+        earlier.is_none_or(|earlier| earlier.release == Some(OrdinaryRelease::Existed));
+    let image = target.asked_image();
+    let is_running = target.running_image(image.as_ref()).image_tag == Some(&tags.image_tag);
+    if (is_running && has_running_existed)
+        || has_run(target, tags.tag())
+        || listed_release(target, tags).is_some()
+    {
+        return ReleaseCheck::Known(OrdinaryRelease::Existed);
+    }
+
+    match target.repository() {
+        Ok(repository) if target.versions().is_some() && !target.settings.is_manual => {
+            ReleaseCheck::Ask(repository.with_tag(&tags.image_tag))
+        }
+        _ => ReleaseCheck::Known(OrdinaryRelease::Unknown),
+    }
+}
