@@ -23,7 +23,7 @@ use super::{
     age,
     diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
     history::has_never_started,
-    live::{LiveWorkload, shorten_digest},
+    live::{LiveWorkload, MANUAL_SOURCE, shorten_digest},
     obstacle::{note_message, selected_candidate},
     pause,
     plan::followed_containers,
@@ -98,6 +98,11 @@ impl ChainInputs<'_> {
         let active = self.snapshot.active_release();
         let verb = if has_never_started(active) { "is set to" } else { "runs" };
         let Some(cause) = &self.diagnosis.cause else {
+            if self.is_manual() {
+                return format!(
+                    "{target} {verb} {running} until somebody deploys another version."
+                );
+            }
             return format!("{target} {verb} {running} and is up to date.");
         };
 
@@ -127,6 +132,10 @@ impl ChainInputs<'_> {
                 format!("{target} {verb} {running} and is {}{duration}.", state.reason_text)
             }
         }
+    }
+
+    fn is_manual(&self) -> bool {
+        self.live.is_some_and(|live| live.is_in_manual_mode(self.prefix))
     }
 
     /// Returns the version that the target is moving to, or would move to if nothing stopped it.
@@ -267,6 +276,10 @@ impl ChainInputs<'_> {
 
     /// For example `selected v1.9.3 (GitHub acme/web, range ^1.9; v2.0.0 is outside the range)`.
     fn describe_selection(&self) -> String {
+        if self.is_manual() {
+            return MANUAL_SOURCE.to_owned();
+        }
+
         let mut details = self.describe_source();
         let ruled_out = self.status.candidates.iter().filter_map(why_ruled_out);
         let ruled_out: Vec<_> = ruled_out.take(MAX_RULED_OUT).collect();

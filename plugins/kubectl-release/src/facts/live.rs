@@ -26,6 +26,9 @@ use crate::print::object;
 /// The annotation in which the Deployment controller numbers a Deployment's pod templates.
 pub const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 
+/// What stands in place of the source of a workload in `manual` mode.
+pub const MANUAL_SOURCE: &str = "manual mode: only `kubectl release deploy` names a version";
+
 /// A workload as it is in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LiveWorkload {
@@ -159,6 +162,11 @@ impl LiveWorkload {
     pub fn is_in_observe_mode(&self, prefix: &AnnotationPrefix) -> bool {
         let mode = self.annotation(prefix, AnnotationKey::Mode);
         mode.is_some_and(|mode| mode.trim().parse() == Ok(Mode::Observe))
+    }
+
+    /// Whether it is in `manual` mode, in which only `deploy` names its versions.
+    pub fn is_in_manual_mode(&self, prefix: &AnnotationPrefix) -> bool {
+        self.annotation(prefix, AnnotationKey::Mode) == Some(Mode::MANUAL)
     }
 
     /// Returns the followed containers. `names` come from the ReleaseTarget, and if there are none,

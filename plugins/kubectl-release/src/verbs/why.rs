@@ -169,6 +169,12 @@ impl WhyReport {
                 self.next_steps.push(hook.fix);
             }
         }
+        // A hold or a rollback may be the cause, but no release would follow without them either.
+        if let Some(stuck) = diagnosis.stuck_release.as_ref().filter(|stuck| stuck.gated.is_none())
+            && !self.mentions(&stuck.line)
+        {
+            self.add_row("note", Icon::Warn, stuck.line.clone());
+        }
         for problem in diagnosis.setup_faults() {
             self.add_row("setup", Icon::Warn, problem.message.clone());
         }

@@ -49,6 +49,7 @@ pub(super) fn find(
         serves_nothing: serves_nothing(evidence),
         has_window: window.is_some(),
         is_breaker_open: waits_for == Some(WaitReason::BreakerOpen),
+        is_manual: evidence.live.is_some_and(|live| live.is_in_manual_mode(evidence.prefix)),
     };
 
     let faults = setup.iter().filter(|problem| !problem.is_guess);

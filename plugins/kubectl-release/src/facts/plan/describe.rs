@@ -71,13 +71,15 @@ pub(super) fn digest_change(from: &Release, to: &Release) -> Option<DigestChange
     Some(DigestChange { from: shorten_digest(old), to: shorten_digest(new) })
 }
 
-/// Says which update follows the rollback. `will_hold` is set if the user gave `--hold`.
+/// Says which update follows the rollback. `will_hold` is set if the user gave `--hold`, and
+/// `will_block` if the rollback blocks the version that it leaves.
 pub(super) fn describe_next_update(
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
     from: &Release,
     to: &Release,
     will_hold: bool,
+    will_block: bool,
 ) -> String {
     if will_hold {
         let held = image_tag(to);
@@ -89,20 +91,26 @@ pub(super) fn describe_next_update(
 
     let from_tag = history::tag(from);
     let to_tag = history::tag(to);
-    let pattern = live.tag_pattern(prefix);
-    let from_rank = Rank::from_undated_tag(from_tag, &pattern);
-    let to_rank = Rank::from_undated_tag(to_tag, &pattern);
+    let has_no_order = Rank::from_undated_tag(from_tag, &live.tag_pattern(prefix)).has_no_order();
+    let is_digest = history::version(from).is_digest();
 
-    if history::version(from).is_digest() {
-        format!("{from_tag} is blocked; the next push will be applied; --hold to stay")
-    } else if to_rank.is_downgrade_from(&from_rank) {
-        format!(
-            "the existing releases above {to_tag} up to {from_tag} are blocked; the next new \
-             release will be applied; --hold to stay"
-        )
+    let blocked = if !will_block {
+        "nothing is blocked".to_owned()
+    } else if has_no_order {
+        format!("{from_tag} is blocked")
     } else {
-        "nothing is blocked; the next newer release will be applied; --hold to stay".to_owned()
-    }
+        format!("the existing releases above {to_tag} up to {from_tag} are blocked")
+    };
+    let next = if live.is_in_manual_mode(prefix) {
+        "the next `deploy`"
+    } else if is_digest {
+        "the next push"
+    } else if will_block {
+        "the next new release"
+    } else {
+        "the next newer release"
+    };
+    format!("{blocked}; {next} will be applied; --hold to stay")
 }
 
 /// Says who owns the images of these containers, and what the rollback does about that.

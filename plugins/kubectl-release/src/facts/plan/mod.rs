@@ -6,6 +6,8 @@
 //! predicted in the same way.
 
 mod deploy;
+mod deploy_progress;
+mod deploy_turn;
 mod describe;
 mod engine_input;
 mod preview;
@@ -16,14 +18,16 @@ mod running;
 use belay_api::AnnotationPrefix;
 use belay_engine::{
     observed::Fact as EngineFact,
-    plan::{ClosedGate, foresee_rollback, foresee_update},
+    plan::{ClosedGate, foresee_block, foresee_rollback, foresee_update},
     settings::Settings,
 };
 use jiff::Timestamp;
 
 pub(super) use self::route::choose_route;
 pub use self::{
-    deploy::{DeployProgress, Members},
+    deploy::Members,
+    deploy_progress::{Awaited, DeployProgress},
+    deploy_turn::{Turn, Wish},
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
     running::{followed_containers, members_on_same_version, running_release, running_version},
@@ -92,12 +96,13 @@ fn plan_member(
 
     let containers = followed_containers(snapshot, live, prefix);
     let changes = image_changes(&containers, to);
+    let will_block = foresee_block(&observed, &settings, now, from, to);
     let helm_forecast = describe_helm_upgrade(snapshot, live, prefix, &containers, &changes);
     Ok(RollbackPreview {
         destination_summary: describe_destination(to, now),
         changes,
         digest_change: digest_change(from, to),
-        next_update: describe_next_update(live, prefix, from, to, request.hold),
+        next_update: describe_next_update(live, prefix, from, to, request.hold, will_block),
         ownership: describe_ownership(live, &containers),
         helm_forecast,
         ..preview

@@ -14,7 +14,7 @@ use crate::cli::{
 Examples:
   kubectl release deploy web 1.4.2                  run this version, although 1.5.0 exists
   kubectl release deploy web 1.4.2-hotfix --force   run a hotfix during a hold or a freeze
-  kubectl release deploy web 2.0.0 --yes --wait     in a pipeline: fail unless it becomes healthy")]
+  kubectl release deploy web 4f1c9a2 --yes --wait   in a CI job: fail unless it becomes healthy")]
 pub struct DeployArgs {
     /// Name of the target
     pub name: String,

@@ -3,91 +3,60 @@
 use std::time::Duration;
 
 use belay_api::NextStep;
-use belay_engine::deploy::{Acceptance, DeployRequest, TIME_TO_ANSWER};
+use belay_engine::{
+    deploy::{Acceptance, DeployRequest, TIME_TO_ANSWER},
+    history::{images, tag},
+    image::ImageRef,
+    version::VersionId,
+};
 use tokio::time::Instant;
 
-use super::{args::DeployArgs, refusal};
+use super::{args::DeployArgs, members_of, readings::Readings, refusal};
 use crate::{
     Error, Exit, Session,
     error::ErrorClass,
     facts::{
-        plan::{DeployProgress, Members},
+        obstacle::TroubledPod,
+        plan::{Awaited, DeployProgress, Members},
         summary::TargetSummary,
     },
-    read::{Snapshot, SnapshotParts},
-    verbs::{
-        display::format_rfc3339,
-        status::refresh::{Rate, Refresh, Tick, watch_target},
-        target::Target,
-    },
+    read::Snapshot,
+    verbs::{display::format_rfc3339, target::Target},
 };
 
-/// The wait for an answer outlasts the request by this much, so that none can come afterwards.
-const CLOCK_MARGIN: Duration = Duration::from_secs(2);
-const RATE: Rate = Rate { min_interval: Duration::from_millis(200), poll_seconds: 2 };
+/// The wait for an answer outlasts the request a little, so that none can come afterwards.
+pub(super) const WAIT_FOR_ANSWER: Duration =
+    Duration::from_secs(TIME_TO_ANSWER.as_secs().unsigned_abs() + 2);
 
-pub(super) fn snapshot_parts() -> SnapshotParts {
-    SnapshotParts {
-        releases: true,
-        rollbacks: true,
-        member_snapshots: true,
-        lease: true,
-        ..SnapshotParts::default()
-    }
+/// A request that the operator has accepted.
+pub(super) struct Accepted {
+    pub(super) request: DeployRequest,
+    pub(super) version: VersionId,
+    pub(super) image_tag: String,
+    /// The published version because of which the operator has held the target.
+    pub(super) held_against: Option<VersionId>,
 }
 
-/// Reads a target and its group whenever they may have changed.
-struct Readings<'t> {
-    target: &'t Target,
-    refresh: Refresh,
-    last_read: Option<Instant>,
-}
-
-impl<'t> Readings<'t> {
-    fn new(target: &'t Target, timeout: Duration) -> Self {
-        let snapshot = &target.snapshot;
-        let changes = watch_target(&target.cluster, &snapshot.namespace, &snapshot.name, snapshot);
-        let mut refresh = Refresh::new(changes, RATE).with_timeout(Some(timeout));
-        // The watch covers neither the Releases nor the other members.
-        refresh.start_polling();
-        Self { target, refresh, last_read: None }
+impl Accepted {
+    pub(super) fn new(request: &DeployRequest, acceptance: &Acceptance) -> Self {
+        let Acceptance { version, image_tag, held_against, .. } = acceptance.clone();
+        Self { request: request.clone(), version, image_tag, held_against }
     }
 
-    /// Returns `None` at the timeout. It skips a reading in which a member is unknown.
-    async fn next(&mut self) -> Option<Snapshot> {
-        loop {
-            if let Some(last_read) = self.last_read {
-                match self.refresh.next().await {
-                    Tick::Timeout => return None,
-                    Tick::Read => self.refresh.throttle(last_read).await,
-                    Tick::ReadLease | Tick::UpdateAges => continue,
-                }
-            }
-
-            self.last_read = Some(Instant::now());
-            let Snapshot { namespace, name, .. } = &self.target.snapshot;
-            let snapshot =
-                self.target.cluster.read_snapshot(namespace, name, snapshot_parts()).await;
-            if snapshot
-                .require_members()
-                .is_ok_and(|all| all.iter().all(|member| member.workload().is_some()))
-            {
-                return Some(snapshot);
-            }
-        }
+    /// What the Releases still show of a request that a later one has replaced.
+    fn from_records(request: &DeployRequest, members: Members<'_>) -> Option<Self> {
+        let release = members.release_for(request)?;
+        let image = images(release).first()?.asked.parse::<ImageRef>().ok()?;
+        Some(Self {
+            request: request.clone(),
+            version: tag(release).into(),
+            image_tag: image.tag()?.to_owned(),
+            held_against: None,
+        })
     }
-}
 
-fn members_of<'s>(
-    snapshot: &'s Snapshot,
-    target: &'s Target,
-    session: &Session<'_>,
-) -> Members<'s> {
-    Members {
-        all: &snapshot.members,
-        is_frozen: target.snapshot.is_frozen,
-        prefix: &target.prefix,
-        now: session.out.now(),
+    pub(super) fn awaited(&self) -> Awaited<'_> {
+        Awaited { version: &self.version, image_tag: &self.image_tag, request: Some(&self.request) }
     }
 }
 
@@ -96,9 +65,13 @@ pub(super) async fn until_answered(
     request: &DeployRequest,
     args: &DeployArgs,
     session: &Session<'_>,
-) -> Result<Acceptance, Error> {
+) -> Result<Accepted, Error> {
     let attempt = format!("deploy {} to {}", args.tag, args.name);
-    let mut readings = Readings::new(target, TIME_TO_ANSWER.unsigned_abs() + CLOCK_MARGIN);
+    let mut readings = Readings::new(&target.cluster, &target.snapshot, WAIT_FOR_ANSWER);
+    let replaced = |why: &str| {
+        Error::new(ErrorClass::Conflict, format!("{attempt}: {why}"))
+            .with_hint(target.command(NextStep::Status))
+    };
 
     while let Some(snapshot) = readings.next().await {
         let members = members_of(&snapshot, target, session);
@@ -107,9 +80,15 @@ pub(super) async fn until_answered(
             .iter()
             .map(|member| members.request_on(member).filter(|copy| copy.id == request.id));
         let Some(copies) = copies.collect::<Option<Vec<_>>>() else {
-            let message = format!("{attempt}: somebody else has replaced the request");
-            return Err(Error::new(ErrorClass::Conflict, message)
-                .with_hint(target.command(NextStep::Status)));
+            // The next job may have come between the answer and this reading.
+            let Some(accepted) = Accepted::from_records(request, members) else {
+                return Err(replaced("somebody else has replaced the request"));
+            };
+            match members.progress(accepted.awaited()) {
+                Some((DeployProgress::Displaced, _)) => continue,
+                Some((DeployProgress::NotBegun(why), _)) => return Err(replaced(&why)),
+                _ => return Ok(accepted),
+            }
         };
 
         if let Some(refusal) = copies.iter().find_map(DeployRequest::refusal) {
@@ -118,64 +97,105 @@ pub(super) async fn until_answered(
         if copies.iter().all(|copy| copy.answer.is_some())
             && let Some(acceptance) = copies.iter().find_map(DeployRequest::acceptance)
         {
-            return Ok(acceptance.clone());
+            return Ok(Accepted::new(request, acceptance));
         }
     }
 
+    if let Some(failure) = &readings.failure {
+        return Err(unknown_outcome(ErrorClass::Unreachable, failure, target, args));
+    }
     let message = format!(
         "{attempt}: the operator has not answered within {TIME_TO_ANSWER:#}, so nothing will be deployed"
     );
     Err(Error::other(message)
-        .with_cause(
-            "it does not run, cannot read the target's source, or is too old to know `deploy`",
-        )
+        .with_cause("it does not run, or is too old to know `deploy` or the workload's settings")
         .with_hint(target.command(NextStep::Doctor)))
 }
 
-/// Prints a line for each change, until `version` is healthy on all members or has failed on one.
+/// The error for a request that the operator may carry out, although the command cannot see it.
+pub(super) fn unknown_outcome(
+    class: ErrorClass,
+    failure: &Error,
+    target: &Target,
+    args: &DeployArgs,
+) -> Error {
+    let message = format!(
+        "deploy {} to {}: the outcome is unknown, because the cluster could not be read",
+        args.tag, args.name
+    );
+    Error::new(class, message)
+        .with_cause(&failure.message)
+        .with_hint(format!("run this command again, or: {}", target.command(NextStep::Status)))
+}
+
+/// Prints a line for each change, until the version is healthy on all members or has failed on one.
 pub(super) async fn until_healthy(
     target: &Target,
-    version: &str,
-    request_id: &str,
-    timeout: Duration,
+    awaited: Awaited<'_>,
+    deadline: Instant,
     args: &DeployArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let mut readings = Readings::new(target, timeout);
-    let mut last_state = String::new();
-
-    while let Some(snapshot) = readings.next().await {
-        let members = members_of(&snapshot, target, session);
-        let mut unfinished = None;
-        for member in members.all {
-            match members.progress(member, version, request_id) {
-                DeployProgress::Healthy => {}
-                DeployProgress::UnderWay => unfinished = unfinished.or(Some(member)),
-                DeployProgress::Failed(why) => {
-                    print_state(member, &format!("{version} has failed: {why}"), args, session)?;
-                    session
-                        .out
-                        .print_note(format!("hint: {}", member.command(NextStep::Status)))?;
-                    return Ok(Exit::Bad);
-                }
-            }
-        }
-
-        let Some(member) = unfinished else {
-            print_state(&snapshot, &format!("{version} is healthy"), args, session)?;
-            return Ok(Exit::Done);
-        };
-        if let Some(progress) = TargetSummary::from_status(member.status()).progressing
-            && progress.sentence() != last_state
-        {
-            last_state = progress.sentence();
-            print_state(member, &last_state, args, session)?;
-        }
+    let timeout = deadline.saturating_duration_since(Instant::now());
+    let mut readings = Readings::new(&target.cluster, &target.snapshot, timeout);
+    // During its own update, the operator watches the pods.
+    if awaited.request.is_none() {
+        readings = readings.with_pods();
     }
 
-    let message = format!("{version} has not become healthy within {}s", timeout.as_secs());
+    let version = awaited.version;
+    let mut last_state = String::new();
+    let mut displaced_since = None;
+    while let Some(snapshot) = readings.next().await {
+        let members = members_of(&snapshot, target, session);
+        let Some((progress, member)) = members.progress(awaited) else { continue };
+        if progress != DeployProgress::Displaced {
+            displaced_since = None;
+        }
+
+        let result = match progress {
+            DeployProgress::Healthy => {
+                print_state(&snapshot, &format!("{version} is healthy"), args, session)?;
+                return Ok(Exit::Done);
+            }
+            DeployProgress::Failed(why) => format!("{version} has failed: {why}"),
+            DeployProgress::NotBegun(why) => format!("{version} is not deployed: {why}"),
+            DeployProgress::Displaced => {
+                // The other command takes its request back within this time, unless it was stopped.
+                if displaced_since.get_or_insert_with(Instant::now).elapsed() < 2 * WAIT_FOR_ANSWER
+                {
+                    continue;
+                }
+                format!("{version} is not deployed: somebody else has replaced the request")
+            }
+            DeployProgress::UnderWay => {
+                if let Some(state) = describe_state(member).filter(|state| *state != last_state) {
+                    print_state(member, &state, args, session)?;
+                    last_state = state;
+                }
+                continue;
+            }
+        };
+
+        print_state(member, &result, args, session)?;
+        session.out.print_note(format!("hint: {}", member.command(NextStep::Status)))?;
+        return Ok(Exit::Bad);
+    }
+
+    if let Some(failure) = &readings.failure {
+        return Err(unknown_outcome(ErrorClass::Timeout, failure, target, args));
+    }
+    let seconds = args.wait.unwrap_or_default().as_secs();
+    let message = format!("{version} has not become healthy within {seconds}s");
     Err(Error::new(ErrorClass::Timeout, message)
         .with_hint(format!("it goes on: {}", target.command(NextStep::Watch))))
+}
+
+fn describe_state(member: &Snapshot) -> Option<String> {
+    if let Some(pod) = TroubledPod::find_all(member).first() {
+        return Some(pod.line.log_line());
+    }
+    TargetSummary::from_status(member.status()).progressing.map(|progress| progress.sentence())
 }
 
 fn print_state(

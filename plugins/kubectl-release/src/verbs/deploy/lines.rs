@@ -34,6 +34,7 @@ pub(super) fn plan(
     }
 
     let choices = || forecasts.iter().map(|forecast| &forecast.choice);
+    lines.extend(choice.counted.as_ref().map(|counted| row("counts as", counted)));
     lines.extend(distinct_rows("passes over", choices().flat_map(|choice| &choice.passes_over)));
     lines.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
     lines.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
@@ -54,8 +55,9 @@ pub(super) fn plan(
         row("starts", starts),
         row("if it fails", on_failure),
         row("afterwards", describe_afterwards(choice, args)),
-        Line::new(),
     ]);
+    lines.extend(choice.above_range.as_ref().map(|warning| row("warning", warning)));
+    lines.push(Line::new());
     lines
 }
 
@@ -80,7 +82,13 @@ fn describe_afterwards(choice: &Choice, args: &DeployArgs) -> String {
             format!("the hold or freeze stays; when it ends, {next} replaces this version")
         }
         (None, true) => "the hold or freeze stays".to_owned(),
+        (Some(next), false) if choice.needs_hold_against().is_none() => {
+            format!("{next} replaces this version")
+        }
         (Some(next), false) => format!("{name} is held, because {next} would replace this version"),
+        (None, false) if !choice.is_followed_by_releases => {
+            format!("{name} stays on this version until somebody deploys another")
+        }
         (None, false) => "Belay follows new versions as usual".to_owned(),
     }
 }

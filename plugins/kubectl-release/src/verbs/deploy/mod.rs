@@ -3,66 +3,154 @@
 pub mod args;
 mod follow;
 mod lines;
+mod readings;
 mod refusal;
 mod request;
+mod turn;
 
 use belay_api::NextStep;
-use belay_engine::plan::DeployForecast;
+use belay_engine::plan::{Choice, DeployForecast};
+use tokio::time::Instant;
 
-use self::args::DeployArgs;
+use self::{args::DeployArgs, follow::Accepted};
 use super::{
     change::print_result,
     hold::HOLD_WITHOUT_TAG,
     plan::{Prompt, confirm_plan},
     target::Target,
 };
-use crate::{Error, Exit, Session, cli::change::DryRun, facts::plan::Members, read::SnapshotParts};
+use crate::{
+    Error, Exit, Session,
+    cli::change::DryRun,
+    facts::plan::{Awaited, Members, Turn, Wish},
+    print::Line,
+    read::Snapshot,
+};
 
 const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";
 
+/// What a command remembers while other commands make it start over.
+struct Attempts {
+    /// When `--wait` ends.
+    deadline: Option<Instant>,
+    agreed_plan: Vec<Line>,
+    /// Whether it has waited in vain for the answer to another request.
+    has_given_up_on_answer: bool,
+}
+
 pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts =
-        SnapshotParts { helm_records: true, surroundings: true, ..follow::snapshot_parts() };
-    let target = Target::read(&args.name, parts, session).await?;
+    let mut attempts = Attempts {
+        deadline: args.wait.map(|wait| Instant::now() + wait),
+        agreed_plan: Vec::new(),
+        has_given_up_on_answer: false,
+    };
+
+    loop {
+        let target = Box::pin(turn::read_target(args, session)).await?;
+        if let Some(exit) = Box::pin(attempt(&target, &mut attempts, args, session)).await? {
+            return Ok(exit);
+        }
+    }
+}
+
+/// Returns `None` if another command has come first, so that the target must be read again.
+async fn attempt(
+    target: &Target,
+    attempts: &mut Attempts,
+    args: &DeployArgs,
+    session: &mut Session<'_>,
+) -> Result<Option<Exit>, Error> {
     if let Some(outage) = target.snapshot.outage() {
         let message = format!("deploy {} to {}: {}", args.tag, args.name, outage.description);
         return Err(Error::other(message).with_hint(&outage.command));
     }
+    target.snapshot.require_members()?;
 
-    let members = Members {
-        all: target.snapshot.require_members()?,
-        is_frozen: target.snapshot.is_frozen,
-        prefix: &target.prefix,
-        now: session.out.now(),
-    };
-    let refused = |refusal| refusal::to_error(&refusal, &target, args, members.now);
+    let members = members_of(&target.snapshot, target, session);
+    let refused = |refusal| refusal::to_error(&refusal, target, args, members.now);
     let forecasts = members.all.iter().map(|member| members.preview(member, &args.tag));
     let forecasts: Vec<DeployForecast> = forecasts.collect::<Result<_, _>>().map_err(refused)?;
-    if forecasts.iter().all(|forecast| forecast.choice.images.is_empty()) {
-        return report_unchanged(&target, args, session).await;
+    let Some(DeployForecast { choice, .. }) = forecasts.first() else {
+        return Err(Error::other(format!("the workload of {} cannot be read", args.name)));
+    };
+    let changes_nothing = |choice: &Choice| choice.images.is_empty() && !choice.ends_miscount;
+    if forecasts.iter().all(|forecast| changes_nothing(&forecast.choice)) {
+        return report_unchanged(target, choice, attempts.deadline, args, session).await.map(Some);
     }
+
+    let is_dry_run = args.change.dry_run != DryRun::None;
+    let wish = Wish { choice, is_forced: args.force, holds: args.hold };
+    match (members.turn(wish), attempts.deadline) {
+        _ if is_dry_run => {}
+        (Turn::Share(request), _) => {
+            let Some(acceptance) = request.acceptance() else { return Ok(None) };
+            session
+                .out
+                .print_note(format!("note: {} has asked for the same version", request.by))?;
+            let accepted = Accepted::new(&request, acceptance);
+            return report(target, &accepted, attempts.deadline, args, session).await.map(Some);
+        }
+        (Turn::AwaitAnswer, _) if !attempts.has_given_up_on_answer => {
+            attempts.has_given_up_on_answer = !turn::await_answer(target, wish, session).await;
+            return Ok(None);
+        }
+        (Turn::AwaitUpdate(version), Some(deadline)) => {
+            turn::await_update(target, wish, &version, deadline, session).await?;
+            return Ok(None);
+        }
+        _ => {}
+    }
+
     for forecast in &forecasts {
         forecast.choice.check_force(args.force).map_err(refused)?;
     }
-
-    let plan = lines::plan(&target, members, &forecasts, args);
-    if !confirm_plan(plan, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
-        return Ok(Exit::Done);
+    let plan = lines::plan(target, members, &forecasts, args);
+    if plan != attempts.agreed_plan {
+        if !confirm_plan(plan.clone(), Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+            return Ok(Some(Exit::Done));
+        }
+        attempts.agreed_plan = plan;
     }
 
-    let request = request::prepare(&target, args, session).await?;
-    if args.change.dry_run != DryRun::None {
+    let request = request::prepare(target, args, session).await?;
+    if is_dry_run {
         print_result(&target.workload, &format!("deploying {}", args.tag), &args.change, session)?;
-        return Ok(Exit::Done);
+        return Ok(Some(Exit::Done));
     }
+    let Some(accepted) = request::send(target, &request, args, session).await? else {
+        return Ok(None);
+    };
+    report(target, &accepted, attempts.deadline, args, session).await.map(Some)
+}
 
-    let accepted = request::send(&target, &request, args, session).await?;
+/// The members in a snapshot of the target.
+fn members_of<'s>(
+    snapshot: &'s Snapshot,
+    target: &'s Target,
+    session: &Session<'_>,
+) -> Members<'s> {
+    Members {
+        all: &snapshot.members,
+        is_frozen: target.snapshot.is_frozen,
+        prefix: &target.prefix,
+        now: session.out.now(),
+    }
+}
+
+/// Says what the operator has accepted, and follows the rollout until the `deadline` of `--wait`.
+async fn report(
+    target: &Target,
+    accepted: &Accepted,
+    deadline: Option<Instant>,
+    args: &DeployArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let version = &accepted.version;
     print_result(&target.workload, &format!("deploying {version}"), &args.change, session)?;
     if let Some(successor) = &accepted.held_against {
         session.out.print_note(format!(
             "note: {} is now held, because {successor} would replace {version}",
-            args.name
+            accepted.request.target
         ))?;
         session.out.print_note(format!(
             "hint: to follow new versions again: {}",
@@ -70,8 +158,8 @@ pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
         ))?;
     }
 
-    if let Some(timeout) = args.wait {
-        return follow::until_healthy(&target, version, &request.id, timeout, args, session).await;
+    if let Some(deadline) = deadline {
+        return follow::until_healthy(target, accepted.awaited(), deadline, args, session).await;
     }
     session.out.print_note(format!("hint: {}", target.command(NextStep::Watch)))?;
     Ok(Exit::Done)
@@ -80,6 +168,8 @@ pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
 /// A pipeline that runs again must get the same result, so `--hold` and `--wait` still apply.
 async fn report_unchanged(
     target: &Target,
+    choice: &Choice,
+    deadline: Option<Instant>,
     args: &DeployArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -93,19 +183,9 @@ async fn report_unchanged(
         print_result(&target.workload, "unchanged", &args.change, session)?;
     }
 
-    let (Some(timeout), Some(active), DryRun::None) =
-        (args.wait, target.snapshot.active_release(), dry_run)
-    else {
-        return Ok(Exit::Done);
-    };
-    let no_request = "";
-    follow::until_healthy(
-        target,
-        belay_engine::history::tag(active),
-        no_request,
-        timeout,
-        args,
-        session,
-    )
-    .await
+    let (Some(deadline), DryRun::None) = (deadline, dry_run) else { return Ok(Exit::Done) };
+    let candidate = &choice.candidate;
+    let awaited =
+        Awaited { version: &candidate.tag, image_tag: &candidate.image_tag, request: None };
+    follow::until_healthy(target, awaited, deadline, args, session).await
 }

@@ -14,7 +14,9 @@ use crate::{
     facts::{
         age,
         diagnosis::{CauseOrigin, Diagnosis},
-        history, pause,
+        history,
+        live::MANUAL_SOURCE,
+        pause,
     },
     print::{Line, Paint},
     verbs::display::{DisplayOptions, field, format_rfc3339, outage_lines, unknown_value},
@@ -97,6 +99,7 @@ impl TargetView<'_> {
         let live = self.live.as_ref()?;
         let repo = live.annotation(&self.prefix, AnnotationKey::Repo);
         let text = match (repo, live.annotation(&self.prefix, AnnotationKey::Range)) {
+            (Some(_), _) if live.is_in_manual_mode(&self.prefix) => MANUAL_SOURCE.to_owned(),
             (Some(repo), Some(range)) => format!("{}, range {range}", Source::describe(repo)),
             (Some(repo), None) if repo.starts_with("oci://") => Source::describe(repo),
             (Some(repo), None) => format!("GitHub {repo}, latest release"),

@@ -1,6 +1,6 @@
 //! The key facts of a target, such as its version and its source.
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::annotations::{AnnotationKey, Mode};
 use belay_engine::annotations::Source;
 
 use super::PageInputs;
@@ -60,7 +60,10 @@ impl PageInputs<'_> {
             details.push(KeyFact::new("Workload", value, live.resource.clone()));
         }
 
-        if let Some(repository) = self.annotation(AnnotationKey::Repo) {
+        if self.annotation(AnnotationKey::Mode) == Some(Mode::MANUAL) {
+            let note = "only a person or a CI job names a version".to_owned();
+            details.push(KeyFact::new("Source", "manual mode".to_owned(), note));
+        } else if let Some(repository) = self.annotation(AnnotationKey::Repo) {
             let range = self.annotation(AnnotationKey::Range).map(|range| format!("range {range}"));
             let source = Source::describe(repository);
             details.push(KeyFact::new("Source", source, range.unwrap_or_default()));

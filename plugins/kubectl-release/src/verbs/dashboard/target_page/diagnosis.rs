@@ -82,6 +82,10 @@ impl PageInputs<'_> {
         if origin != Some(&CauseOrigin::Rollback) {
             warnings.extend(diagnosis.rollback_reason.clone());
         }
+        if !matches!(origin, Some(CauseOrigin::Selection | CauseOrigin::Stall)) {
+            let unclear = diagnosis.stuck_release.iter().filter(|stuck| stuck.gated.is_none());
+            warnings.extend(unclear.map(|stuck| stuck.line.clone()));
+        }
         warnings.extend(reverted.map(|reverted| reverted.line));
         warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));
         warnings.extend(snapshot.left_behind.iter().map(ToString::to_string));

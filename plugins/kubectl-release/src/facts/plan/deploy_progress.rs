@@ -1,0 +1,300 @@
+//! Tells how far a version has come that `deploy --wait` waits for.
+//!
+//! A CI job trusts the result. So a version has succeeded only once it has passed its bake, and it
+//! has succeeded then even if the next job's version has replaced it since.
+
+use belay_api::{
+    Release,
+    annotations::AnnotationKey,
+    gates::Verdict,
+    reasons::TargetReadyReason,
+    release::Activation,
+    target::{Note, StalledReason},
+};
+use belay_engine::{
+    block::{Block, MIGRATION_ORDINAL},
+    deploy::{Chosen, DeployRequest},
+    history::{self, has_finished_rollout, must_roll_back, name, tag, verdict},
+    image::ImageRef,
+    migration::{MigrationOutcome, MigrationRecord},
+};
+use kube::ResourceExt as _;
+
+use super::{Members, followed_containers};
+use crate::{
+    facts::{
+        obstacle::{TroubledPod, note_message},
+        summary::TargetSummary,
+    },
+    read::Snapshot,
+};
+
+const REPLACED: &str = "it was replaced before it was healthy";
+
+/// The version that a command waits for.
+#[derive(Clone, Copy)]
+pub struct Awaited<'a> {
+    pub version: &'a str,
+    pub image_tag: &'a str,
+    /// The request that has asked for it. There is none if the workloads had the tag already.
+    pub request: Option<&'a DeployRequest>,
+}
+
+/// How far a version has come. For a group, the first of these variants that any member has counts.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DeployProgress {
+    /// The version or its migration has run, and this is why it has not become healthy.
+    Failed(String),
+    /// Another request has taken its place. If the operator refuses that, this one comes back.
+    Displaced,
+    /// Why the version will not be deployed.
+    NotBegun(String),
+    UnderWay,
+    Healthy,
+}
+
+impl<'a> Members<'a> {
+    /// How far the version has come, and the member that shows it.
+    pub fn progress(self, awaited: Awaited<'_>) -> Option<(DeployProgress, &'a Snapshot)> {
+        let members = self.all.iter().map(|member| (self.progress_of(member, awaited), member));
+        members.min_by(|(left, _), (right, _)| left.cmp(right))
+    }
+
+    /// The Release that records a request, or a later one for the same tag.
+    pub fn release_for(self, request: &DeployRequest) -> Option<&'a Release> {
+        let mut releases = self.all.iter().flat_map(|member| member.releases.values());
+        releases.find(|release| {
+            Chosen::from_release(release, self.prefix).is_some_and(|chosen| {
+                chosen.request == request.id
+                    || (tag(release) == request.tag && chosen.time >= request.time)
+            })
+        })
+    }
+
+    fn progress_of(self, member: &Snapshot, awaited: Awaited<'_>) -> DeployProgress {
+        let release = member.releases.values().find(|release| tag(release) == awaited.version);
+        // A later request for the same version takes the record over.
+        if let Some((release, request)) = release.zip(awaited.request)
+            && let Some(chosen) = Chosen::from_release(release, self.prefix)
+            && (chosen.request == request.id || chosen.time >= request.time)
+        {
+            return match judge(member, release, chosen.ordinal) {
+                Some(progress) => progress,
+                None => self.before_rollout(member, release, &chosen, awaited),
+            };
+        }
+        self.already_in_place(member, awaited)
+    }
+
+    /// The progress of a request that has not begun a run on this member.
+    fn before_rollout(
+        self,
+        member: &Snapshot,
+        release: &Release,
+        chosen: &Chosen,
+        awaited: Awaited<'_>,
+    ) -> DeployProgress {
+        // The operator records the run a moment after it has written the image.
+        let live = self.live(member).unwrap_or_default();
+        if live.annotation(self.prefix, AnnotationKey::Release) == Some(name(release))
+            && self.has_tag(member, awaited)
+        {
+            return DeployProgress::UnderWay;
+        }
+        if let Some(progress) = self.after_migration(chosen, awaited) {
+            return progress;
+        }
+
+        let copies = self.all.iter().filter_map(|member| self.request_on(member));
+        let later: Vec<_> =
+            copies.filter(|copy| copy.id != chosen.request && copy.time >= chosen.time).collect();
+        if let Some(other) = later.first() {
+            let is_accepted = later.len() == self.all.len()
+                && later.iter().all(|copy| copy.acceptance().is_some());
+            return if !is_accepted || other.tag == awaited.version {
+                DeployProgress::Displaced
+            } else if live.has_replicas() {
+                let why = format!("the request of {} for {} has replaced it", other.by, other.tag);
+                DeployProgress::NotBegun(why)
+            } else {
+                // A CronJob moves last, so it goes straight to the next version. The other members
+                // have judged this one.
+                DeployProgress::Healthy
+            };
+        }
+        if let Some(why) = self.why_closed(member, &chosen.request) {
+            return DeployProgress::NotBegun(why.to_owned());
+        }
+
+        match TargetSummary::from_status(member.status()).stalled {
+            Some(stall) if wants(member, release) && stall.reason.is_some_and(stops_the_update) => {
+                DeployProgress::Failed(format!("{}; Belay keeps trying for an hour", stall.message))
+            }
+            _ => DeployProgress::UnderWay,
+        }
+    }
+
+    /// The progress if the request's migration has failed, whichever member ran it.
+    fn after_migration(self, chosen: &Chosen, awaited: Awaited<'_>) -> Option<DeployProgress> {
+        // Times are whole seconds, so only the answer tells a quick failure from an earlier one.
+        let mut copies = self.all.iter().filter_map(|member| self.request_on(member));
+        let is_retry = copies.any(|copy| {
+            copy.acceptance().is_some_and(|acceptance| acceptance.failed_migrations.is_some())
+        });
+        let is_own = |since| since > chosen.time || (since == chosen.time && !is_retry);
+
+        let releases = self.all.iter().flat_map(|member| member.releases.values());
+        releases.filter(|release| tag(release) == awaited.version).find_map(|release| {
+            let record = MigrationRecord::from_release(release, self.prefix)?.ok()?;
+            let is_blocked = Block::from_release(release, self.prefix).is_some_and(|block| {
+                block.ordinal == MIGRATION_ORDINAL
+                    && i64::from(block.count) == i64::from(record.attempt)
+            });
+
+            match record.outcome {
+                MigrationOutcome::Failed(error) if is_own(record.since) => {
+                    Some(DeployProgress::Failed(format!("its migration has failed: {error}")))
+                }
+                // The operator writes the block first, and then the cause.
+                MigrationOutcome::Running if is_blocked => Some(DeployProgress::UnderWay),
+                _ => None,
+            }
+        })
+    }
+
+    /// The progress on a member that had the tag before the command began.
+    fn already_in_place(self, member: &Snapshot, awaited: Awaited<'_>) -> DeployProgress {
+        let uid = member.workload().and_then(|workload| workload.uid());
+        let runs = member.releases.values().filter_map(|release| {
+            let run = history::last_activation(release)?;
+            let is_here = run.workload.as_ref().is_none_or(|on| Some(&on.uid) == uid.as_ref());
+            (is_here && names(release, awaited)).then_some((release, run))
+        });
+        let last = runs.max_by_key(|(_, run)| &run.start_time);
+
+        if !self.has_tag(member, awaited) {
+            let judged = last.and_then(|(release, run)| judge(member, release, run.ordinal));
+            return judged.unwrap_or_else(|| DeployProgress::Failed(REPLACED.to_owned()));
+        }
+
+        let summary = TargetSummary::from_status(member.status());
+        let progress = match last.filter(|(_, run)| run.end_time.is_none()) {
+            Some((release, run)) => judge(member, release, run.ordinal),
+            None => self.without_release(member, &summary),
+        };
+        match progress.unwrap_or(DeployProgress::UnderWay) {
+            // The verdict may be weeks old, and the pods may have crashed since.
+            DeployProgress::Healthy if summary.reason == Some(TargetReadyReason::Failed) => {
+                DeployProgress::Failed(summary.message)
+            }
+            DeployProgress::Healthy if !self.serves(member) => DeployProgress::UnderWay,
+            progress => progress,
+        }
+    }
+
+    /// The progress of an image that has no run. Either its first rollout has not finished, or it
+    /// will never get one, as an image for debugging does not.
+    fn without_release(self, member: &Snapshot, summary: &TargetSummary) -> Option<DeployProgress> {
+        if let Some(stall) = &summary.stalled
+            && stall.reason == Some(StalledReason::Broken)
+        {
+            let pod = TroubledPod::find_all(member).into_iter().next();
+            let cause = pod.map_or_else(|| stall.message.clone(), |pod| pod.line.log_line());
+            return Some(DeployProgress::Failed(format!("its rollout makes no progress: {cause}")));
+        }
+
+        let status = member.status()?;
+        let live = self.live(member)?;
+        let image = &followed_containers(member, &live, self.prefix).first()?.image;
+        let is_processed = status.current.as_ref()?.image.as_ref() == Some(image);
+        let has_history =
+            member.releases.values().any(|old| history::last_activation(old).is_some());
+        let gets_no_release = status.active.is_none()
+            && summary.progressing.is_none()
+            && (has_history || note_message(status, Note::SourceUnread).is_some());
+        (is_processed && gets_no_release).then_some(DeployProgress::Healthy)
+    }
+
+    fn has_tag(self, member: &Snapshot, awaited: Awaited<'_>) -> bool {
+        let Some(live) = self.live(member) else { return false };
+        let containers = followed_containers(member, &live, self.prefix);
+        let Some(first) = containers.first() else { return false };
+
+        // Admission may have rewritten the image, and a member may run another variant.
+        let mut releases = member.releases.values().filter(|release| names(release, awaited));
+        has_image_tag(&first.image, awaited.image_tag)
+            || releases.any(|release| {
+                let images = history::images(release);
+                images.iter().any(|image| image.stored.as_ref() == Some(&first.image))
+            })
+    }
+
+    /// Whether all replicas of a member are up to date and available, and no pod has a problem.
+    fn serves(self, member: &Snapshot) -> bool {
+        let Some(live) = self.live(member).filter(|live| live.has_replicas()) else { return true };
+        let replicas = live.replicas;
+        replicas.are_up_to_date
+            && replicas.updated.min(replicas.available) >= replicas.wanted
+            && TroubledPod::find_all(member).is_empty()
+    }
+}
+
+/// What the runs of a Release from `ordinal` on have shown. `None` if there is no such run.
+fn judge(member: &Snapshot, release: &Release, ordinal: i64) -> Option<DeployProgress> {
+    let runs = history::activations(release).iter().filter(|run| run.ordinal >= ordinal);
+    let is_healthy = |run: &Activation| verdict(run) == Some(Verdict::Healthy);
+    let last = runs.clone().next_back()?;
+
+    Some(if must_roll_back(release) {
+        let cause = history::analysis_failure(release).or(failure_message(release, last));
+        DeployProgress::Failed(cause.unwrap_or("its pods did not become healthy").to_owned())
+    } else if runs.clone().any(is_healthy) {
+        DeployProgress::Healthy
+    } else if last.end_time.is_none() {
+        if has_finished_rollout(release) {
+            DeployProgress::Healthy
+        } else {
+            DeployProgress::UnderWay
+        }
+    } else if verdict(last) == Some(Verdict::RolledBack) {
+        DeployProgress::Failed("it was rolled back before it was healthy".to_owned())
+    } else if wants(member, release) {
+        // Helm has put an old image back by accident, and the operator repairs that.
+        DeployProgress::UnderWay
+    } else {
+        DeployProgress::Failed(last.message.as_deref().unwrap_or(REPLACED).to_owned())
+    })
+}
+
+fn failure_message<'r>(release: &'r Release, run: &'r Activation) -> Option<&'r str> {
+    let healthy = history::condition(release, "Healthy").map(|healthy| healthy.message.as_str());
+    run.message.as_deref().or(healthy).filter(|message| !message.is_empty())
+}
+
+/// Whether a Release is of the awaited version. A first Release may have the name of a GitHub
+/// release that the command did not know.
+fn names(release: &Release, awaited: Awaited<'_>) -> bool {
+    let first = history::images(release).first();
+    tag(release) == awaited.version
+        || first.is_some_and(|image| has_image_tag(&image.asked, awaited.image_tag))
+}
+
+/// `image_tag` has a digest too if the target follows a fixed tag.
+fn has_image_tag(image: &str, image_tag: &str) -> bool {
+    let Ok(image) = image.parse::<ImageRef>() else { return false };
+    match image_tag.split_once('@') {
+        Some((_, digest)) => image.digest() == Some(digest),
+        None => image.tag() == Some(image_tag),
+    }
+}
+
+fn wants(member: &Snapshot, release: &Release) -> bool {
+    let wanted = member.status().and_then(|status| status.wanted.as_ref()?.release.as_deref());
+    wanted == Some(name(release))
+}
+
+fn stops_the_update(stall: StalledReason) -> bool {
+    use StalledReason::{ApplyRefused, FieldConflict, MigrationCannotStart};
+
+    matches!(stall, ApplyRefused | FieldConflict | MigrationCannotStart)
+}

@@ -1,0 +1,82 @@
+//! Reads a target and its group whenever they may have changed.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::{
+    Cluster, Error,
+    read::{Snapshot, SnapshotParts},
+    verbs::status::refresh::{Rate, Refresh, Tick, watch_target},
+};
+
+const RATE: Rate = Rate { min_interval: Duration::from_millis(200), poll_seconds: 2 };
+
+pub(super) fn snapshot_parts() -> SnapshotParts {
+    SnapshotParts {
+        releases: true,
+        rollbacks: true,
+        member_snapshots: true,
+        lease: true,
+        ..SnapshotParts::default()
+    }
+}
+
+pub(super) struct Readings<'a> {
+    cluster: &'a Cluster,
+    first: &'a Snapshot,
+    parts: SnapshotParts,
+    refresh: Refresh,
+    last_read: Option<Instant>,
+    /// Why the last reading has failed, if it has. What has happened since is unknown then.
+    pub(super) failure: Option<Error>,
+}
+
+impl<'a> Readings<'a> {
+    /// `first` is an earlier snapshot of the target.
+    pub(super) fn new(cluster: &'a Cluster, first: &'a Snapshot, timeout: Duration) -> Self {
+        let changes = watch_target(cluster, &first.namespace, &first.name, first);
+        let mut refresh = Refresh::new(changes, RATE).with_timeout(Some(timeout));
+        // The watch covers neither the Releases nor the other members.
+        refresh.start_polling();
+        Self { cluster, first, parts: snapshot_parts(), refresh, last_read: None, failure: None }
+    }
+
+    /// Also reads the target's pods.
+    pub(super) fn with_pods(mut self) -> Self {
+        self.parts = SnapshotParts { pods: true, replica_sets: true, ..self.parts };
+        self
+    }
+
+    /// Returns `None` at the timeout. It skips a reading in which a member is unknown.
+    pub(super) async fn next(&mut self) -> Option<Snapshot> {
+        loop {
+            if let Some(last_read) = self.last_read {
+                match self.refresh.next().await {
+                    Tick::Timeout => return None,
+                    Tick::Read => self.refresh.throttle(last_read).await,
+                    Tick::ReadLease | Tick::UpdateAges => continue,
+                }
+            }
+
+            self.last_read = Some(Instant::now());
+            let Snapshot { namespace, name, .. } = self.first;
+            let snapshot = self.cluster.read_snapshot(namespace, name, self.parts).await;
+            self.failure = check_members(&snapshot).err();
+            if self.failure.is_none() {
+                return Some(snapshot);
+            }
+        }
+    }
+}
+
+fn check_members(snapshot: &Snapshot) -> Result<(), Error> {
+    snapshot.required_target()?;
+    for member in snapshot.require_members()? {
+        if member.workload().is_none() || member.status().is_none() {
+            let why = member.workload.unknown_reason().map_or("it is gone", |why| why.describe());
+            return Err(Error::other(format!("read the workload of {}: {why}", member.name)));
+        }
+    }
+    Ok(())
+}
