@@ -22,6 +22,21 @@ pub struct MigrationTags<'a> {
     pub images: &'a [&'a str],
     /// The tags by which the template may still name an earlier version.
     pub earlier: &'a [TagChange],
+    /// The tags that people have chosen, each with the ordinary tag that it counts as.
+    pub chosen: &'a [TagChange],
+}
+
+impl MigrationTags<'_> {
+    /// Whether two images are different variants. The suffix of a chosen tag such as `1.5.0-pr12`
+    /// is no variant, so the tag that it counts as decides.
+    fn differ_in_variant(self, left: &ImageRef, right: &ImageRef) -> bool {
+        let ordinary = |image: &ImageRef| {
+            let chosen = self.chosen.iter().find(|chosen| image.tag() == Some(&chosen.old));
+            let counted = chosen.map(|chosen| image.repository().with_tag(&chosen.new));
+            counted.and_then(|counted| counted.parse().ok()).unwrap_or_else(|| image.clone())
+        };
+        left.is_other_variant(right) && ordinary(left).is_other_variant(&ordinary(right))
+    }
 }
 
 /// A tag of an earlier version, and the release's tag of the same form.
@@ -77,7 +92,7 @@ pub(super) fn updated_containers(
     let new_images: Vec<ImageRef> =
         tags.images.iter().filter_map(|image| image.parse().ok()).collect();
     let mut earlier = tags.earlier.to_vec();
-    earlier.extend(containers.iter().filter_map(|old| earlier_tag(&old.image, &new_images)));
+    earlier.extend(containers.iter().filter_map(|old| earlier_tag(&old.image, &new_images, tags)));
 
     let mut updated = Vec::new();
     let mut outdated = Vec::new();
@@ -86,9 +101,9 @@ pub(super) fn updated_containers(
             continue;
         }
 
-        let image = match counterpart(old, &new_images) {
-            Some(new) if !new.is_other_variant(old) => with_tag_of(old, new, new.digest()),
-            _ if listed.is_some() => image_for_listed(old, &new_images, &earlier),
+        let image = match counterpart(old, &new_images, tags) {
+            Some(new) if !tags.differ_in_variant(new, old) => with_tag_of(old, new, new.digest()),
+            _ if listed.is_some() => image_for_listed(old, &new_images, &earlier, tags),
             other_variant => {
                 // Nobody has listed this container, so Belay does not guess a tag for it.
                 if other_variant.is_some() || with_new_version(old, &earlier).is_some() {
@@ -156,10 +171,14 @@ fn describe_repositories(images: &[ImageRef]) -> String {
 ///
 /// A chart gives all images of a template the same version. So the tag that a followed image has in
 /// the template counts as an earlier version too, however old it is.
-fn earlier_tag(old: &ImageRef, new_images: &[ImageRef]) -> Option<TagChange> {
-    let new = counterpart(old, new_images)?;
+fn earlier_tag(
+    old: &ImageRef,
+    new_images: &[ImageRef],
+    tags: MigrationTags<'_>,
+) -> Option<TagChange> {
+    let new = counterpart(old, new_images, tags)?;
     let old_tag = old.tag()?;
-    if new.is_other_variant(old) || Version::find(old_tag).is_none() {
+    if tags.differ_in_variant(new, old) || Version::find(old_tag).is_none() {
         return None;
     }
     Some(TagChange { old: old_tag.to_owned(), new: new.tag()?.to_owned() })
@@ -167,11 +186,15 @@ fn earlier_tag(old: &ImageRef, new_images: &[ImageRef]) -> Option<TagChange> {
 
 /// The release's image from the repository of `old` or a mirror of it. One of the same variant is
 /// preferred, and among those, one from the very same repository.
-fn counterpart<'i>(old: &ImageRef, new_images: &'i [ImageRef]) -> Option<&'i ImageRef> {
+fn counterpart<'i>(
+    old: &ImageRef,
+    new_images: &'i [ImageRef],
+    tags: MigrationTags<'_>,
+) -> Option<&'i ImageRef> {
     new_images
         .iter()
         .filter(|new| new.repository().is_mirror_of(old.repository()))
-        .min_by_key(|new| (new.is_other_variant(old), new.repository() != old.repository()))
+        .min_by_key(|new| (tags.differ_in_variant(new, old), new.repository() != old.repository()))
 }
 
 /// The new image of a listed container for whose repository and variant the release has no image.
@@ -181,13 +204,14 @@ fn image_for_listed(
     old: &ImageRef,
     new_images: &[ImageRef],
     earlier: &[TagChange],
+    tags: MigrationTags<'_>,
 ) -> Option<String> {
     if let Some(image) = with_new_version(old, earlier) {
         return Some(image);
     }
 
     let new = new_images.first()?;
-    if new.is_other_variant(old) {
+    if tags.differ_in_variant(new, old) {
         return None;
     }
     // The digest of `new` belongs to another repository.

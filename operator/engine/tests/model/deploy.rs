@@ -3,6 +3,7 @@
 use belay_engine::{
     deploy::{DeployRequest, RefusalKind},
     hold::HoldRecord,
+    plan::foresee_deploy,
 };
 use rstest::rstest;
 
@@ -13,8 +14,8 @@ use crate::{
     world::{World, at, image},
 };
 
-const FORCED: bool = true;
-const PLAIN: bool = false;
+pub(crate) const FORCED: bool = true;
+pub(crate) const PLAIN: bool = false;
 
 #[derive(Clone)]
 pub(crate) struct PersonsChoice {
@@ -32,7 +33,13 @@ impl World {
         record.and_then(|(text, hold)| HoldRecord::parse(text, hold)?.request).is_some()
     }
 
-    fn refusal(&self) -> Option<RefusalKind> {
+    /// The message with which the operator has refused the last request.
+    pub(crate) fn why_refused(&self) -> String {
+        let request = DeployRequest::parse(self.annotation("deploy").unwrap()).unwrap();
+        request.refusal().map(|refusal| refusal.message.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn refusal(&self) -> Option<RefusalKind> {
         Some(DeployRequest::parse(self.annotation("deploy")?)?.refusal()?.kind)
     }
 }
@@ -69,7 +76,7 @@ impl Namespace {
     }
 
     /// Lets the migration succeed and the rollout end, and returns the version of all members.
-    fn outcome(&mut self) -> &str {
+    pub(crate) fn outcome(&mut self) -> &str {
         self.migrate(true).unwrap();
         self.work(900).unwrap();
 
@@ -90,20 +97,20 @@ impl Namespace {
         versions[0]
     }
 
-    fn outcome_of(&mut self, version: &str, is_forced: bool) -> &str {
+    pub(crate) fn outcome_of(&mut self, version: &str, is_forced: bool) -> &str {
         self.deploy(0, version, is_forced);
         self.outcome()
     }
 }
 
-fn alone() -> Namespace {
+pub(crate) fn alone() -> Namespace {
     let mut shop = Namespace { members: vec![world(&[("range", "^1")])], ..Namespace::default() };
     shop.work(100).unwrap();
     shop
 }
 
 /// It follows a registry's tags, has a migration, and its operator crashes after every write.
-fn group() -> Namespace {
+pub(crate) fn group() -> Namespace {
     let mut shop = Namespace::migrating_with(World::follow_tags);
     shop.annotate("range", Some("^1"));
     shop.is_crashing = true;
@@ -254,4 +261,80 @@ fn a_request_that_comes_back_is_not_used_again() {
     shop.annotate("deploy", Some(&unanswered));
 
     assert_eq!(shop.outcome(), "1.0.0");
+}
+
+#[rstest]
+fn a_block_covers_the_image_under_both_of_its_names(#[values(true, false)] is_released: bool) {
+    let mut shop = alone();
+    shop.members[0].crashing.insert(image("1.1.0"));
+    if is_released {
+        shop.publish("1.1.0");
+    } else {
+        shop.push_image("1.1.0");
+        shop.deploy(0, "1.1.0", PLAIN);
+    }
+    assert_eq!(shop.outcome(), "1.0.0");
+
+    shop.publish("1.1.0");
+    for name in ["1.1.0", "v1.1.0"] {
+        assert_eq!(shop.outcome_of(name, PLAIN), "1.0.0");
+        assert_eq!(shop.members[0].refusal(), Some(RefusalKind::NeedsForce), "{name}");
+    }
+    assert_eq!(shop.members[0].rollbacks().len(), 1);
+}
+
+#[test]
+fn a_tag_is_deployed_while_github_is_down() {
+    let mut shop = alone();
+    shop.members[0].source_is_down = true;
+    shop.members[0].show_source();
+    shop.push_image("1.1.0");
+    assert_eq!(shop.outcome_of("1.1.0", PLAIN), "1.1.0");
+
+    shop.members[0].end_outages();
+    shop.publish("1.1.0");
+    shop.publish("1.1.1");
+    assert_eq!(shop.outcome(), "1.1.1");
+}
+
+#[rstest]
+#[case::still_starting(|web: &mut World| web.deployment.application.start_seconds = 100)]
+#[case::crashing(|web: &mut World| _ = web.crashing.insert(image("1.0.0")))]
+#[case::never_pulled(|web: &mut World| _ = web.registry.remove(&image("1.0.0")))]
+fn a_request_waits_for_the_first_rollout_or_replaces_it(
+    #[case] begin: fn(&mut World),
+    #[values(None, Some("manual"))] mode: Option<&str>,
+) {
+    let mut web = World::new(3, false);
+    web.annotate("mode", mode);
+    begin(&mut web);
+    web.recreate_workload();
+    let mut shop = Namespace { members: vec![web], ..Namespace::default() };
+    shop.work(2).unwrap();
+    shop.push_image("1.1.0");
+
+    shop.deploy(0, "1.1.0", PLAIN);
+    shop.work(600).unwrap();
+
+    assert_eq!(shop.outcome(), "1.1.0");
+    assert_eq!(ready(&shop.members[0]), "Ready");
+}
+
+#[test]
+fn a_tag_below_an_accepted_request_is_refused() {
+    let mut shop = alone();
+    shop.annotate("mode", Some("manual"));
+    for tag in ["1.1.0", "1.2.0", "1.3.0"] {
+        shop.push_image(tag);
+    }
+    for tag in ["1.1.0", "1.3.0"] {
+        shop.deploy(0, tag, PLAIN);
+        shop.work(5).unwrap();
+    }
+
+    let web = &shop.members[0];
+    let refusal = foresee_deploy(&web.observed, &web.settings, at(web.now), "1.2.0").unwrap_err();
+
+    assert!(refusal.message.contains("1.2.0 comes before 1.3.0"), "{refusal:?}");
+    assert_eq!(shop.outcome(), "1.3.0");
 }

@@ -3,7 +3,8 @@
 //!
 //! There is one random test, so that all features meet. `rules` and `promises` are checked at every
 //! step. At the end the random actions stop and the model must come to rest. Then the causes of
-//! stalls are removed, and one more release must reach every workload.
+//! stalls are removed, and one more release must reach every workload. Last, people deploy tags
+//! such as tickets and previews, and the next patch release must still arrive.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
 //! the number of sequences (4 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
@@ -14,6 +15,7 @@
 mod accidents;
 mod actors;
 mod chat;
+mod commits;
 mod cuts;
 mod deploy;
 mod deployment;
@@ -25,6 +27,7 @@ mod jobs;
 mod keda;
 mod kubelet;
 mod namespace;
+mod odd_tags;
 mod operator;
 mod pauses;
 mod promises;
@@ -95,6 +98,8 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "block RolledBackByPerson",
     "block RolloutFailed",
     "deploy",
+    "deploy in the mode manual",
+    "deploy of an odd tag",
     "gate Blocked",
     "gate InFlight",
     "gate WaitingForImage",

@@ -21,14 +21,15 @@ use belay_engine::{
 use crate::{
     deploy::PersonsChoice,
     namespace::Namespace,
-    rules::{block, last, tag, verdict},
+    random::{LAST_VERSION, ODD_TAGS},
+    rules::{block, last, tag, verdict, version_in_tag},
     world::{US, World, at, image, number_of},
 };
 
 pub(crate) const WINDOW: &str = "00:00-06:00 UTC; 12:00-18:00 UTC";
 pub(crate) const MIN_AGE: (&str, i64) = ("10m", 600);
 /// The annotations in which the members of a group must agree.
-pub(crate) const SHARED: [&str; 4] = ["range", "approval", "window", "min-age"];
+pub(crate) const SHARED: [&str; 5] = ["range", "approval", "window", "min-age", "mode"];
 /// A field manager that Belay does not force.
 pub(crate) const FOREIGN: &str = "terraform";
 
@@ -125,7 +126,10 @@ impl World {
 
     fn needs_approval(&self, version: &str) -> bool {
         let minor = |version: &str| version.rsplit_once('.').map(|(minor, _)| minor.to_owned());
-        let running = number_of(self.image()).and_then(|running| minor(&running));
+        let running = match number_of(self.image()) {
+            Some(tag) if ODD_TAGS.contains(&tag.as_str()) => minor(LAST_VERSION),
+            running => running.and_then(|running| minor(&running)),
+        };
         let is_patch = self.fixed_tag.is_none() && running == minor(version);
         self.annotation("approval").is_some_and(|size| size == "all" || !is_patch)
     }
@@ -140,10 +144,7 @@ impl World {
 
     /// Whether its own blocks refuse a version.
     pub(crate) fn blocks(&self, version: &str) -> bool {
-        self.is_refused(
-            &self.tag_of(version),
-            belay_engine::version::Version::parse(version).as_ref(),
-        )
+        self.is_refused(&self.tag_of(version), version_in_tag(version).as_ref())
     }
 }
 
@@ -383,6 +384,8 @@ impl Namespace {
             Err("the namespace is frozen")
         } else if choice.is_some() {
             Ok(())
+        } else if member.is_manual() {
+            Err("nobody has named it")
         } else if member.needs_approval(version) && approvals().next().is_none() {
             Err("nobody has approved it")
         } else if member.annotation("window").is_some()
@@ -457,6 +460,9 @@ impl Namespace {
         if kind == ApplyKind::Update {
             if member.choice_of(&version).is_some() {
                 member.cover("deploy");
+                if member.is_manual() {
+                    member.cover("deploy in the mode manual");
+                }
             }
             member.past.updated_to.insert(version.clone());
             let uid = member.deployment.uid();

@@ -21,7 +21,21 @@ const VERSIONS: [&str; 16] = [
     "1.0.1", "1.1.0", "1.1.1", "1.1.3", "1.2.0", "1.2.1", "1.2.5", "1.3.0", "1.4.0", "1.4.7",
     "1.5.0", "1.6.0", "1.6.5", "1.7.0", "2.0.0", "2.0.5",
 ];
-const LAST_VERSION: &str = "4.0.0";
+pub(crate) const LAST_VERSION: &str = "4.0.0";
+/// Tags that people deploy while `LAST_VERSION` runs. None may keep `NEXT_PATCH` away.
+pub(crate) const ODD_TAGS: [&str; 10] = [
+    "517-repair-checkout",
+    "SHOP-2041",
+    "2026-12-24",
+    "20261224",
+    "sha-8f3c1a2",
+    "8123456",
+    "4.0.0-hotfix",
+    "hotfix-4.0.0",
+    "4.0.1-pr12",
+    "4.0.1-rc.1",
+];
+const NEXT_PATCH: &str = "4.0.1";
 
 /// A setting, or something that happens. Any two must meet in some sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,6 +142,10 @@ pub(crate) struct Sequence {
     pub(crate) pipeline: Rng,
     /// Draws the versions that people choose, in a quarter of the sequences.
     choices: Option<Rng>,
+    /// Whether the sequence begins in the mode `manual`, and now and then changes the mode.
+    uses_manual_mode: bool,
+    /// Draws the odd tags at the end.
+    ending: Rng,
     approval: &'static str,
     is_verbose: bool,
     /// Whether people, tools and faults also disturb single workloads, which often stops the whole
@@ -185,6 +203,8 @@ impl Sequence {
             pipeline,
             choices: (!is_calm && matches!(seed % 8, 1 | 3))
                 .then(|| Rng::new(seed.rotate_left(16))),
+            uses_manual_mode: !is_calm && seed % 16 == 3,
+            ending: Rng::new(seed.rotate_left(48)),
             approval,
             is_verbose,
             is_rough,
@@ -274,6 +294,10 @@ impl Sequence {
             world.annotate(key, self.has(feature).then_some(value));
         }
 
+        if self.uses_manual_mode {
+            world.annotate("mode", Some("manual"));
+        }
+
         if let Some(first) = self.shop.members.first() {
             world.install_beside(first);
         } else {
@@ -297,7 +321,8 @@ impl Sequence {
         self.come_to_rest()?;
         self.have_accidents()?;
         self.mend()?;
-        self.have_accidents()
+        self.have_accidents()?;
+        self.deploy_odd_tags()
     }
 
     fn random_move(&mut self) -> Result<(), String> {
@@ -347,6 +372,12 @@ impl Sequence {
         let Some(rng) = &mut self.choices else { return Ok(()) };
         if rng.roll(5) != 0 {
             return Ok(());
+        }
+
+        if self.uses_manual_mode && rng.roll(5) == 0 {
+            let mode = (!self.shop.members[0].is_manual()).then_some("manual");
+            self.shop.members[0].log_namespace(|| format!("the mode becomes {mode:?}"));
+            self.shop.annotate("mode", mode);
         }
 
         let index = rng.roll(self.shop.members.len());
@@ -421,7 +452,12 @@ impl Sequence {
     /// Approves, migrates and waits as a team does to deploy its last push.
     fn ship(&mut self) -> Result<(), String> {
         self.shop.work(if self.has(Feature::MinAge) { MIN_AGE.1 + 10 } else { 10 })?;
-        if self.has(Feature::Approval) || self.has(Feature::Window) {
+        if self.shop.members[0].is_manual() {
+            let version = self.shop.members[0].pushed.keys().next_back().cloned().unwrap();
+            let is_forced = false;
+            self.shop.deploy(0, &version, is_forced);
+            self.shop.work(10)?;
+        } else if self.has(Feature::Approval) || self.has(Feature::Window) {
             self.shop.approve(0, 0, true);
             self.shop.work(10)?;
         }
@@ -645,10 +681,51 @@ impl Sequence {
 
         let range = (!self.has(Feature::FixedTag)).then_some(">=1");
         self.shop.annotate(SHARED[0], range);
-        self.shop.publish(LAST_VERSION);
+        if self.uses_manual_mode {
+            self.shop.annotate("mode", None);
+        }
+        self.release(LAST_VERSION)
+    }
+
+    /// People deploy a few tags that are no releases, some of which crash or are rolled back.
+    fn deploy_odd_tags(&mut self) -> Result<(), String> {
+        if self.has(Feature::FixedTag) {
+            return Ok(());
+        }
+
+        for _ in 0..=self.ending.roll(3) {
+            let tag = *self.ending.pick(&ODD_TAGS);
+            let index = self.ending.roll(self.shop.members.len());
+            self.shop.push_image(tag);
+            if self.ending.roll(5) == 0 && !self.shop.members[0].has_run(tag) {
+                self.shop.members[0].crashing.insert(image(tag));
+            }
+
+            self.shop.deploy(index, tag, self.ending.roll(2) == 0);
+            self.shop.work(10)?;
+            self.shop.end_jobs(true);
+            self.shop.work(HOUR)?;
+
+            let member = &mut self.shop.members[0];
+            if member.runs(tag) {
+                member.cover("deploy of an odd tag");
+                if self.ending.roll(5) == 0 {
+                    let name = format!("web-from-{tag}-{}", member.now);
+                    member.request_rollback(&name, String::new(), false);
+                    self.shop.work(HOUR)?;
+                }
+            }
+        }
+        self.release(NEXT_PATCH)
+    }
+
+    /// Publishes a version, approves it, and checks that it reaches every member.
+    fn release(&mut self, version: &str) -> Result<(), String> {
+        self.log(|| format!("{version} is published"));
+        self.shop.publish(version);
 
         let is_done = |member: &World| {
-            number_of(member.image()).as_deref() == Some(LAST_VERSION)
+            number_of(member.image()).as_deref() == Some(version)
                 && member.condition("Ready") == Some(("True", "Ready"))
         };
         for seconds in [10, 150, 700, 150, 700, 25 * HOUR, 150, 700, 25 * HOUR, 150, 700] {
@@ -677,6 +754,6 @@ impl Sequence {
                 .map(|candidate| &candidate.message);
             (number_of(image), ready, gate)
         });
-        Err(format!("the last release does not arrive: {:?}", states.collect::<Vec<_>>()))
+        Err(format!("{version} does not arrive: {:?}", states.collect::<Vec<_>>()))
     }
 }

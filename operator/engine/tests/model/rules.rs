@@ -18,11 +18,17 @@ use belay_engine::{
 use crate::{
     digests::version_in,
     promises::number,
+    random::ODD_TAGS,
     world::{Person, REPOSITORY, World, origin},
 };
 
 fn version_of(image: &str) -> Option<Version> {
-    Version::parse(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
+    version_in_tag(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
+}
+
+/// The model's versions have three numbers, and its tickets, dates and commits have no dots.
+pub(crate) fn version_in_tag(tag: &str) -> Option<Version> {
+    Version::parse(tag).filter(|_| tag.contains('.'))
 }
 
 pub(crate) fn last(release: &Release) -> Option<&Activation> {
@@ -211,8 +217,10 @@ impl World {
         let digest = VersionId::from(tag).is_digest().then(|| tag.to_owned());
         let rank = Rank { version: version.cloned(), published, digest };
         self.releases().filter_map(block).any(|block| {
-            block.until.is_none_or(|until| until.as_second() > self.now)
-                && block.covers(tag, &rank, &pattern)
+            let is_odd = ODD_TAGS.contains(&tag) || version.is_none();
+            let covers =
+                if is_odd { block.from.tag == tag } else { block.covers(tag, &rank, &pattern) };
+            covers && block.until.is_none_or(|until| until.as_second() > self.now)
         })
     }
 
@@ -232,7 +240,7 @@ impl World {
         }
 
         let pattern = TagPattern::default();
-        let version = pattern.version_of(tag).and_then(Version::parse);
+        let version = pattern.version_of(tag).and_then(version_in_tag);
         // Its group or a person may have taken it into the range of an earlier block.
         let is_restored = intent.reason == ApplyReason::Restore
             && verdict(last(release)) == Some(Verdict::Healthy)
@@ -365,8 +373,9 @@ impl World {
         let open = active.and_then(last).filter(|last| last.end_time.is_none());
         let is_judged = open.is_none_or(|open| open.verdict.is_some());
         // The first status only claims the target.
-        let is_followed =
-            self.target().is_some() && self.annotation("mode").is_none() && plan.lookups.is_empty();
+        let is_followed = self.target().is_some()
+            && self.annotation("mode") != Some("observe")
+            && plan.lookups.is_empty();
         if !is_judged && is_followed && self.deployment.wanted > 0 && !plan.watches_pods {
             return Err("a rollout is judged without its pods".to_owned());
         }

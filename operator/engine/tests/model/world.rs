@@ -48,10 +48,10 @@ pub(crate) fn image(version: &str) -> String {
     format!("{REPOSITORY}:{version}")
 }
 
-/// The version that an image has. `None` for a tag such as `main`.
+/// The version that an image has. `None` for the tags `main` and `latest`.
 pub(crate) fn number_of(image: &str) -> Option<String> {
     let tag = origin(image).split_once(':')?.1.to_owned();
-    tag.contains('.').then_some(tag)
+    (tag != "main" && tag != "latest").then_some(tag)
 }
 
 pub(crate) fn mirrored(image: &str) -> String {
@@ -323,6 +323,10 @@ impl World {
         self.show_source();
     }
 
+    pub(crate) fn is_manual(&self) -> bool {
+        self.annotation("mode") == Some("manual")
+    }
+
     pub(crate) fn follows_registry(&self) -> bool {
         self.annotation("repo")
             .or(self.former_repo.as_deref())
@@ -332,6 +336,10 @@ impl World {
     /// Updates the observed releases from the source.
     pub(crate) fn show_source(&mut self) {
         let read = at(self.now);
+        if self.is_manual() {
+            self.observed.source = Fact::Unknown { reason: "nobody has asked".to_owned(), read };
+            return;
+        }
         if self.source_is_down {
             let reason = "GitHub cannot be reached".to_owned();
             self.observed.source = Fact::Unknown { reason, read };
@@ -368,6 +376,9 @@ impl World {
             Some(value) => self.deployment.annotations.insert(key, value.to_owned()),
             None => self.deployment.annotations.remove(&key),
         };
+        if name == "mode" {
+            self.show_source();
+        }
         // On a real API server, changing an annotation increments a Deployment's generation.
         self.touch(true);
     }

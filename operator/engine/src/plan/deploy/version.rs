@@ -204,10 +204,13 @@ pub(super) fn is_of_followed_kind(target: &Target<'_>, candidate: &Candidate) ->
     let pattern = &target.settings.tag_pattern;
     let running_tag = running_ordinary_tag(target);
     let is_release = release_tag.is_some() && !listed.prerelease;
-    let has_ordinary_numbers = version_of(&candidate.tag, pattern).is_none()
-        || target.settings.repo.is_registry()
-        || has_form_of(&candidate.tag, &running_tag, pattern)
-        || (is_release && version_in(target, &candidate.tag, &running_tag).is_some());
+    let has_ordinary_numbers = if version_of(&candidate.tag, pattern).is_none() {
+        version_of(&running_tag, pattern).is_none()
+    } else {
+        target.settings.repo.is_registry()
+            || has_form_of(&candidate.tag, &running_tag, pattern)
+            || (is_release && version_in(target, &candidate.tag, &running_tag).is_some())
+    };
 
     candidate.tag.is_digest()
         || (has_ordinary_numbers

@@ -1,0 +1,162 @@
+//! After a person has deployed a tag that is no release, the next release follows, or the target
+//! says why it does not.
+
+use std::sync::Arc;
+
+use belay_api::conditions::find;
+use rstest::rstest;
+use serde_json::Value;
+
+use crate::{
+    deploy::{FORCED, PLAIN, alone, group},
+    namespace::Namespace,
+    scenarios::ready,
+    world::{World, image, value_mut},
+};
+
+impl World {
+    /// What the target says about a release that it does not deploy.
+    fn note(&self) -> &str {
+        let note = find(&self.target().unwrap().status.conditions, "NextReleaseUnclear");
+        note.map_or("", |note| &note.message)
+    }
+
+    /// Makes the record of a chosen tag look as Belay 0.3.0 wrote it.
+    fn record_as_old_operator(&mut self, counts_as: &str) {
+        let release_tag = (!self.follows_registry()).then(|| format!("v{counts_as}"));
+        for release in value_mut(&mut self.observed.releases) {
+            let annotations = Arc::make_mut(release).metadata.annotations.get_or_insert_default();
+            let Some(text) = annotations.get_mut("belay.dev/chosen") else { continue };
+
+            let mut record: Value = serde_json::from_str(text).unwrap();
+            record.as_object_mut().unwrap().remove("release").unwrap();
+            record["countsAs"] =
+                serde_json::json!({ "imageTag": counts_as, "releaseTag": release_tag });
+            *text = record.to_string();
+        }
+        self.touch(false);
+    }
+}
+
+impl Namespace {
+    fn choose(&mut self, tag: &str) {
+        self.push_image(tag);
+        assert_eq!(self.outcome_of(tag, PLAIN), tag);
+    }
+
+    fn outcome_of_release(&mut self, version: &str) -> &str {
+        self.publish(version);
+        self.outcome()
+    }
+}
+
+#[rstest]
+fn two_releases_follow_a_ticket_or_a_date(
+    #[values(alone(), group())] mut shop: Namespace,
+    #[values("517-repair-checkout", "517", "2026-12-24", "hotfix-2026.12.24", "sha-8123456", "8123456")]
+    tag: &str,
+) {
+    shop.annotate("range", Some(">=1"));
+    shop.choose(tag);
+    assert_eq!(shop.outcome(), tag);
+
+    for version in ["1.0.1", "1.1.0"] {
+        assert_eq!(shop.outcome_of_release(version), version);
+    }
+}
+
+#[test]
+fn a_migration_runs_although_its_template_has_a_ticket() {
+    let mut shop = group();
+    shop.choose("517-repair-checkout");
+    shop.jobs.template = vec![image("517-repair-checkout")];
+
+    assert_eq!(shop.outcome_of_release("1.0.1"), "1.0.1");
+}
+
+#[rstest]
+fn a_release_replaces_its_preview(#[values(alone(), group())] mut shop: Namespace) {
+    shop.choose("1.1.0-pr12");
+    assert_eq!(shop.outcome_of_release("1.0.1"), "1.1.0-pr12");
+    assert_eq!(shop.outcome_of_release("1.1.0"), "1.1.0");
+}
+
+#[rstest]
+fn a_crashing_preview_does_not_block_its_release(#[values(alone(), group())] mut shop: Namespace) {
+    shop.push_image("1.1.0-pr12");
+    shop.members[0].crashing.insert(image("1.1.0-pr12"));
+    assert_eq!(shop.outcome_of("1.1.0-pr12", PLAIN), "1.0.0");
+
+    assert_eq!(shop.outcome_of_release("1.1.0"), "1.1.0");
+}
+
+#[rstest]
+#[case::released(Namespace::publish)]
+#[case::only_pushed(Namespace::push_image)]
+fn a_release_that_existed_does_not_replace_a_fix_on_top_of_it(
+    #[values(alone(), group())] mut shop: Namespace,
+    #[case] exist: fn(&mut Namespace, &str),
+) {
+    shop.is_frozen = true;
+    exist(&mut shop, "1.1.0");
+    shop.push_image("1.1.0-hotfix");
+    assert_eq!(shop.outcome_of("1.1.0-hotfix", FORCED), "1.1.0-hotfix");
+    shop.is_frozen = false;
+
+    assert_eq!(shop.outcome_of_release("1.1.0"), "1.1.0-hotfix");
+    assert_eq!(shop.outcome_of_release("1.1.1"), "1.1.1");
+}
+
+#[rstest]
+fn a_preview_that_an_older_belay_recorded_stays_and_the_target_says_so(
+    #[values(alone(), group())] mut shop: Namespace,
+) {
+    shop.choose("1.1.0-pr12");
+    shop.members.iter_mut().for_each(|member| member.record_as_old_operator("1.1.0"));
+
+    assert_eq!(shop.outcome_of_release("1.1.0"), "1.1.0-pr12");
+    let advised = shop.members[0].tag_of("1.1.0");
+    let note = shop.members[0].note();
+    assert!(note.contains("kubectl release deploy web") && note.ends_with(&advised), "{note}");
+    assert_eq!(shop.outcome_of("1.1.0", PLAIN), "1.1.0");
+}
+
+#[rstest]
+fn a_ticket_that_an_older_belay_took_for_a_version_needs_one_command(
+    #[values(alone(), group())] mut shop: Namespace,
+) {
+    let ticket = "517-repair-checkout";
+    shop.choose(ticket);
+    shop.members.iter_mut().for_each(|member| member.record_as_old_operator("517.0.0"));
+
+    assert_eq!(shop.outcome_of_release("1.0.1"), ticket);
+    let note = shop.members[0].note();
+    assert!(note.contains("kubectl release deploy web") && note.ends_with(ticket), "{note}");
+
+    shop.deploy(0, ticket, PLAIN);
+    assert_eq!(shop.outcome(), "1.0.1");
+    assert_eq!(shop.outcome_of_release("1.0.2"), "1.0.2");
+}
+
+#[rstest]
+#[case("^1", "2.0.0", "^2")]
+#[case("~1.0", "2.0.0", "~2.0")]
+#[case(">=1, <2", "2.0.0-hotfix", "^2")]
+fn a_version_above_the_range_names_a_range_that_works(
+    #[values(alone(), group())] mut shop: Namespace,
+    #[case] range: &str,
+    #[case] tag: &str,
+    #[case] advised: &str,
+) {
+    shop.annotate("range", Some(range));
+    shop.choose(tag);
+    assert_eq!(shop.outcome_of_release("2.0.1"), tag);
+
+    let note = shop.members[0].note();
+    assert!(note.starts_with(tag) && note.ends_with(&format!("'{advised}'")), "{note}");
+    assert_eq!(ready(&shop.members[0]), "Ready");
+
+    shop.annotate("range", Some(advised));
+    assert_eq!(shop.outcome(), "2.0.1");
+    assert_eq!(shop.members[0].note(), "");
+}
