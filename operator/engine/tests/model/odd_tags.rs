@@ -53,7 +53,14 @@ impl Namespace {
 #[rstest]
 fn two_releases_follow_a_ticket_or_a_date(
     #[values(alone(), group())] mut shop: Namespace,
-    #[values("517-repair-checkout", "517", "2026-12-24", "hotfix-2026.12.24", "sha-8123456", "8123456")]
+    #[values(
+        "517-repair-checkout",
+        "517",
+        "2026-12-24",
+        "hotfix-2026.12.24",
+        "sha-8123456",
+        "8123456"
+    )]
     tag: &str,
 ) {
     shop.annotate("range", Some(">=1"));

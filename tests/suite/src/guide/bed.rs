@@ -130,6 +130,11 @@ impl Bed {
         self.node.trouble()
     }
 
+    /// What the chat has received from all pages.
+    pub fn chat_lines(&self) -> Vec<String> {
+        self.chat.lines()
+    }
+
     /// Runs the commands of a text, and returns the folder that they ran in.
     pub async fn play_with(
         &self,

@@ -32,11 +32,15 @@ impl Chat {
         format!("http://127.0.0.1:{}", self.server.port)
     }
 
+    pub(super) fn lines(&self) -> Vec<String> {
+        self.lines.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Waits for a line of a message. In `expected`, `…` stands for any text.
     pub(super) async fn wait_for(&self, expected: &str) -> Result<()> {
         // The operator sends a message only every 30 seconds.
         wait::until(expected, 2 * wait::SOON, || async {
-            let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+            let lines = self.lines();
             let has_arrived = lines.iter().any(|line| shown::line_matches(expected, line));
             ensure!(has_arrived, "the chat has:\n{}", lines.join("\n"));
             Ok(())

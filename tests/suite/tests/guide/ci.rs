@@ -11,13 +11,16 @@ use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_dist::{Platform, archive::Archive, sha256};
 use belay_suite::{helms::Major, programs::beside_test};
-use belay_testkit::Cluster;
+use belay_testkit::{
+    Cluster,
+    cluster::{Options, PrivateCluster},
+};
 use flate2::Compression;
 use rstest::rstest;
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::{bed::Bed, session::top};
+use super::{bed::Bed, session::top, stories};
 
 /// What GitHub's runner does after each step.
 const NEXT_STEP: &str = r#"
@@ -100,6 +103,40 @@ async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
         let said = String::from_utf8_lossy(&ran.stdout);
         ensure!(ran.status.success() && said.contains(revision), "{ran:?}");
     }
+    Ok(())
+}
+
+const CONNECT_THE_CHAT: &str = r#"```console
+$ helm upgrade belay "$CHART" -n belay-system --reset-then-reuse-values --wait \
+>   --set-json 'notifications.webhooks=[{"url": "https://hooks.slack.com/T0", "format": "text"}]'
+```
+"#;
+
+#[tokio::test]
+async fn the_job_for_commits_deploys_each_through_belay() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::installed_in(private.cluster, &[]).await?;
+    bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;
+
+    let folder = tempfile::tempdir()?;
+    let job = Job::read("github-commits")?;
+    fs::write(folder.path().join("job"), &job.script)?;
+    let text = format!(
+        "```console\n$ served={}\n$ variables=(BELAY_VERSION={} BELAY_ARCHIVE_SHA256={} PLUGIN_ARCHIVE_SHA256={})\n```\n{}",
+        folder.path().display(),
+        job.variables["BELAY_VERSION"],
+        serve_archive(folder.path(), "belay")?,
+        serve_archive(folder.path(), "kubectl-release")?,
+        stories::read("commits")?
+    );
+    let with_helm_3 = bed.play_with("commits", &text, Major::Three, "-3");
+    let with_helm_4 = bed.play_with("commits", &text, Major::Four, "-4");
+    tokio::try_join!(with_helm_3, with_helm_4).with_context(|| bed.trouble())?;
+
+    let chat = bed.chat_lines();
+    let count = |text: &str| chat.iter().filter(|line| line.contains(text)).count();
+    let expected = [("was updated", 6), ("was rolled back", 4), ("stalled", 0)];
+    assert_eq!(expected.map(|(text, _)| (text, count(text))), expected, "{chat:#?}");
     Ok(())
 }
 

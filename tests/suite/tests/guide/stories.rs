@@ -11,10 +11,15 @@ use belay_suite::{
 use belay_testkit::cluster::{Options, PrivateCluster};
 use rstest::rstest;
 
-async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
-    let read =
+/// A story, with the beginning that all stories share.
+pub(super) fn read(name: &str) -> Result<String> {
+    let read_file =
         |name| fs::read_to_string(top(&format!("tests/suite/tests/guide/stories/{name}.md")));
-    let text = read("start")? + &read(name)?;
+    Ok(read_file("start")? + &read_file(name)?)
+}
+
+async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
+    let text = read(name)?;
     let suffix = if major == Major::Three { "-3" } else { "-4" };
     let played = bed.play_with(name, &text, major, suffix).await;
     played.map(drop).with_context(|| format!("the story {name}\n{}", bed.trouble()))
@@ -22,6 +27,8 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 
 #[rstest]
 #[case::choices("choices", Major::Four)]
+#[case::odd_tags("odd-tags", Major::Four)]
+#[case::jobs("jobs", Major::Four)]
 #[case::two_clusters("two-clusters", Major::Four)]
 #[case::ways_back("ways-back", Major::Four)]
 #[case::dropped("dropped", Major::Four)]

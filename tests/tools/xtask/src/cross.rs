@@ -49,7 +49,9 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
     for workflow in fs::read_dir(cargo.root().join(".github/workflows"))? {
         actionlint.arg(workflow?.path());
     }
-    actionlint.args(["docs/examples/ci/github.yaml", "docs/examples/ci/github-values.yaml"]);
+    for example in ["github", "github-commits", "github-values"] {
+        actionlint.arg(format!("docs/examples/ci/{example}.yaml"));
+    }
     Ok([("actionlint", actionlint), ("type check for macOS and Windows", check)])
 }
 
