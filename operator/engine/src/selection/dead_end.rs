@@ -1,49 +1,78 @@
 //! Notices that no tag of a registry will ever follow the running one.
 //!
 //! For example, the publisher may have replaced the suffix `alpine3.20` with `alpine3.21`. The
-//! target would then look up to date forever. Each message names the setting that would work.
+//! target would then look up to date forever. A message names the setting that would work if Belay
+//! is sure of it, and otherwise the tags that Belay has seen.
 
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::AnnotationKey, limits};
 
 use super::{
-    Obstacle,
+    Obstacle, Selection,
     gates::{Gates, MAX_IMAGE_TAG, Ranked},
+    other_form::{self, OtherForm},
     running::Mismatch,
     shape::{Difference, Shape},
 };
-use crate::version::{TagParts, Version};
-
-/// A version above the running one, whose tag has another suffix.
-struct NewerVariant<'a> {
-    tag: &'a str,
-    version: &'a Version,
-    difference: Difference,
-}
+use crate::version::{
+    Version,
+    suffix::{SEPARATORS, may_be_commit},
+};
 
 impl Gates<'_> {
-    /// Why a target without any update will never get one, if that is so. `tags` are sorted, best
-    /// first.
-    pub(super) fn find_dead_end(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
-        let shape = self.running.shape.as_ref()?;
+    /// Says why a target without any update will never get one, if that is so. The mode `observe`
+    /// reports no stall, so the selection's note says it too.
+    pub(super) fn report_dead_end(
+        &self,
+        tags: &[Ranked<'_>],
+        other_forms: &[OtherForm<'_>],
+        selection: &mut Selection,
+    ) {
+        let Some(shape) = &self.running.shape else { return };
         // An image without a tag means `latest`.
         let tag = limits::clip(self.context.running.image_tag.unwrap_or("latest"), MAX_IMAGE_TAG);
-        let Some(version) = &self.running.rank.version else {
-            return Some(Obstacle::NoNextTag(self.describe_missing_version(&tag)));
+
+        let obstacle = if let Some(message) = self.describe_unfit_tag(&tag, shape, tags) {
+            Some(Obstacle::NoNextTag(message))
+        } else if let Some(next) = other_form::closest(other_forms)
+            && next.difference != Difference::Length
+        {
+            let step = self.how_to_follow_form(next, tags);
+            let message = self.describe_retired_form(&tag, next, other_forms, step.as_deref());
+            // The notes about single tags know no such step.
+            if step.is_some() || next.is_outside_pattern {
+                selection.unclear_note = Some(message.clone());
+            }
+            self.judge_retired_form(message, shape, next, other_forms)
+        } else {
+            self.find_unlike_repository(&tag, tags)
         };
 
-        if self.is_range_within_tag(version, shape, tags) {
-            return Some(Obstacle::NoNextTag(format!(
-                "no other tag like {tag} can be in the range, so its new images are never \
-                 deployed; to follow them, {}",
-                self.how_to_follow(&tag)
-            )));
+        if let Some(Obstacle::NoNextTag(message) | Obstacle::ProbablyNoNextTag(message)) = &obstacle
+        {
+            selection.unclear_note.get_or_insert_with(|| message.clone());
+        }
+        selection.obstacle = obstacle;
+    }
+
+    /// Why nothing can follow the running tag, whatever the publisher pushes.
+    fn describe_unfit_tag(&self, tag: &str, shape: &Shape, tags: &[Ranked<'_>]) -> Option<String> {
+        let Some(version) = &self.running.rank.version else {
+            return Some(self.describe_missing_version(tag));
+        };
+        if !self.is_range_within_tag(version, shape, tags) {
+            return None;
         }
 
-        if let Some(obstacle) = self.find_retired_suffix(&tag, version, tags) {
-            return Some(obstacle);
-        }
+        Some(format!(
+            "no other tag like {tag} can be in the range, so its new images are never deployed; to \
+             follow them, {}",
+            self.how_to_follow(tag)
+        ))
+    }
+
+    fn find_unlike_repository(&self, tag: &str, tags: &[Ranked<'_>]) -> Option<Obstacle> {
         if tags.iter().any(|listed| listed.mismatch.is_none()) {
             return None;
         }
@@ -55,13 +84,13 @@ impl Gates<'_> {
     }
 
     fn describe_missing_version(&self, tag: &str) -> String {
-        if self.runs_commit() {
+        if tag.split(SEPARATORS).any(may_be_commit) {
             return format!(
                 "the repository has no tag that can follow {tag}, because commits have no order; \
-                 push a tag such as main too and {}, or number the builds and set {} to a form \
-                 such as main-{{commit}}-{{version}}",
-                self.how_to_follow("main"),
-                self.key(AnnotationKey::TagPattern)
+                 with {}: manual, you name each version with kubectl release deploy. Or push a tag \
+                 such as main too, and {}",
+                self.key(AnnotationKey::Mode),
+                self.how_to_follow("main")
             );
         }
         format!(
@@ -74,7 +103,7 @@ impl Gates<'_> {
     }
 
     /// Tells the user how to follow `tag` as a fixed tag.
-    fn how_to_follow(&self, tag: &str) -> String {
+    pub(super) fn how_to_follow(&self, tag: &str) -> String {
         let settings = self.settings;
         let rules = [
             (AnnotationKey::Range, settings.range.is_some()),
@@ -111,60 +140,59 @@ impl Gates<'_> {
             && (contains(&format!("{short_tag}.1")) || contains(&format!("{short_tag}.999")))
     }
 
-    /// Finds newer versions that exist only with another suffix than the running tag's.
-    fn find_retired_suffix(
+    /// Names the newer tags, of which `next` is most like the running one. `step` leads to it.
+    fn describe_retired_form(
         &self,
         tag: &str,
-        running: &Version,
-        tags: &[Ranked<'_>],
-    ) -> Option<Obstacle> {
-        let newer: Vec<_> =
-            tags.iter().filter_map(|listed| self.newer_variant(listed, running)).collect();
-        // The variants of `Difference` are ordered from the smallest to the largest.
-        let closest = newer.iter().min_by_key(|variant| variant.difference)?;
-
-        let parts = TagParts::parse(closest.tag)?;
-        let key = if self.settings.has_tag_pattern {
-            AnnotationKey::TagPattern
-        } else {
-            AnnotationKey::TagTemplate
+        next: &OtherForm<'_>,
+        other_forms: &[OtherForm<'_>],
+        step: Option<&str>,
+    ) -> String {
+        let newest = other_form::newest(other_forms).filter(|newest| newest.tag != next.tag);
+        let (seen, followed) = match newest {
+            Some(newest) => (format!("{} and {}", next.tag, newest.tag), "tags like the first"),
+            None => (next.tag.to_owned(), "them"),
         };
-        let message = format!(
-            "newer versions such as {} have no tag like {tag}; to follow them, set {} to \
-             {}{{version}}{}, or set the image yourself once",
-            closest.tag,
-            self.key(key),
-            parts.prefix,
-            parts.suffix
-        );
+        let problem = format!("newer versions such as {seen} have no tag like {tag}");
+
+        if let Some(step) = step {
+            format!("{problem}; to follow {followed}, {step}")
+        } else if next.is_outside_pattern {
+            let has_pattern = self.settings.has_tag_pattern;
+            let key =
+                if has_pattern { AnnotationKey::TagPattern } else { AnnotationKey::TagTemplate };
+            format!("{problem}, and {} leaves them out", self.key(key))
+        } else {
+            format!(
+                "{problem}, and may be another edition; to change to such a tag, set the image \
+                 yourself once"
+            )
+        }
+    }
+
+    /// Decides whether the target stalls at once, after a while, or not at all.
+    fn judge_retired_form(
+        &self,
+        message: String,
+        shape: &Shape,
+        next: &OtherForm<'_>,
+        other_forms: &[OtherForm<'_>],
+    ) -> Option<Obstacle> {
+        // People write a `tag-pattern` to leave tags out, so they get only the note.
+        if next.is_outside_pattern && self.settings.has_tag_pattern {
+            return None;
+        }
 
         // Publishers push the variants of one version one after the other. But they retire a base
-        // image by raising its number, as from `alpine3.20` to `alpine3.21`.
-        let versions: BTreeSet<_> =
-            newer.iter().map(|variant| variant.version.to_semver()).collect();
-        let is_certain = versions.len() > 1 || closest.difference == Difference::VariantNumber;
-        if is_certain {
+        // image by raising its number, as from `alpine3.20` to `alpine3.21`, and a hotfix has no
+        // successors of its form.
+        let variants = other_forms.iter().filter(|form| form.difference != Difference::Length);
+        let versions: BTreeSet<_> = variants.map(|form| form.version.to_semver()).collect();
+        let has_new_number = shape.differs_only_in_numbers_from(&next.shape);
+        if versions.len() > 1 || has_new_number || shape.is_hotfix() {
             Some(Obstacle::NoNextTag(message))
         } else {
             Some(Obstacle::ProbablyNoNextTag(message))
         }
-    }
-
-    fn newer_variant<'a>(
-        &self,
-        listed: &'a Ranked<'_>,
-        running: &Version,
-    ) -> Option<NewerVariant<'a>> {
-        let Some(Mismatch::Shape(difference)) = listed.mismatch else { return None };
-        if !matches!(difference, Difference::Variant | Difference::VariantNumber) {
-            return None;
-        }
-
-        let version = listed.rank.version.as_ref()?;
-        let is_newer = version > running && !version.has_same_numbers_or_is_commit(running);
-        if !is_newer || self.is_excluded(listed) {
-            return None;
-        }
-        Some(NewerVariant { tag: listed.release.tag.as_str(), version, difference })
     }
 }

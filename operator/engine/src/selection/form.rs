@@ -4,6 +4,7 @@
 //! For example, if `1.6.0-alpine` runs and comes from the release `v1.6.0`, then the release
 //! `v1.7.0` gives the image tag `1.7.0-alpine`. Without this, an update would change the variant.
 
+use super::edition::is_hotfix_word;
 use crate::{
     annotations::TargetSettings,
     version::{
@@ -34,6 +35,9 @@ pub(super) enum Ambiguity {
     Unknown,
     /// The tag contains a commit, which the next tag cannot keep.
     Commit,
+    /// The tag is a hotfix, whose suffix the next tag will not have. This is the template without
+    /// that suffix.
+    Hotfix(String),
     /// The tag matches these two releases of different products. A product is the name before the
     /// version, such as `cli` in `cli-v3.0.0`.
     Product(String, String),
@@ -171,10 +175,27 @@ impl<'t> VersionPosition<'t> {
 
     fn template(&self) -> Result<TagTemplate, Ambiguity> {
         let Self { before, placeholder, after, .. } = self;
+        if [before, after].iter().any(|text| text.split(SEPARATORS).any(is_hotfix_word)) {
+            return Err(self
+                .template_without_hotfix()
+                .map_or(Ambiguity::Unknown, Ambiguity::Hotfix));
+        }
         if [before, after].iter().any(|text| text.split(SEPARATORS).any(is_commit)) {
             return Err(Ambiguity::Commit);
         }
         format!("{before}{}{after}", placeholder.name()).parse().map_err(|_| Ambiguity::Unknown)
+    }
+
+    /// The template for a tag that ends with a word such as `hotfix`, and perhaps its number. Any
+    /// other word after that may describe the fix or name a variant, so there is no template then.
+    fn template_without_hotfix(&self) -> Option<String> {
+        let letters = self.after.trim_end_matches(|last: char| !last.is_ascii_alphabetic());
+        let (kept, last_word) = letters.rsplit_once(SEPARATORS)?;
+        let template = format!("{}{}{kept}", self.before, self.placeholder.name());
+
+        // A number in the suffix may count builds, and a commit changes with each release.
+        let has_number = kept.contains(is_digit) || self.before.split(SEPARATORS).any(is_commit);
+        (is_hotfix_word(last_word) && !has_number).then_some(template)
     }
 }
 

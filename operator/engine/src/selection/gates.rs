@@ -340,8 +340,12 @@ impl Gates<'_> {
         let key = self.key(AnnotationKey::TagTemplate);
         match ambiguity {
             Ambiguity::Unknown => format!(
-                "the running tag {image_tag} fits no release and may name a variant; set {key}, \
-                 such as {{version}} or {{version}}-alpine"
+                "the running tag {image_tag} does not show the form of later tags, and may name a \
+                 variant; write that form into {key}, with {{version}} in place of the version"
+            ),
+            Ambiguity::Hotfix(template) => format!(
+                "the running tag {image_tag} is a hotfix; to return to ordinary releases, set \
+                 {key} to {template}"
             ),
             Ambiguity::Commit => format!(
                 "the running tag {image_tag} has a commit; set {key}, with {{short-commit}} or \

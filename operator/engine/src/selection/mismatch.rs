@@ -25,6 +25,15 @@ impl Gates<'_> {
                 GateRefusal::new(Gate::Pattern, message)
             }
             Mismatch::Product => self.refuse_other_product(candidate),
+            Mismatch::Shape(Difference::Length) if self.is_patch_of_short_tag(candidate) => {
+                let tag = self.running_tag();
+                let message = format!(
+                    "the patches of {tag} arrive only if Belay follows it as a fixed tag, instead \
+                     of newer versions; for that, {}",
+                    self.how_to_follow(&tag)
+                );
+                GateRefusal::new(Gate::Pattern, message).with_concern(Concern::Similar)
+            }
             Mismatch::Shape(difference) => {
                 let message = self.describe_difference(candidate, difference);
                 let concern = self.concern(candidate, difference);
@@ -37,6 +46,13 @@ impl Gates<'_> {
     /// Whether the annotations rule the candidate out, whatever its shape.
     pub(super) fn is_excluded(&self, candidate: &Ranked<'_>) -> bool {
         self.check_prerelease(candidate).is_some() || self.check_range(candidate).is_some()
+    }
+
+    /// Whether the candidate is one such as `7.4.2`, while `7.4` runs.
+    fn is_patch_of_short_tag(&self, candidate: &Ranked<'_>) -> bool {
+        let versions = candidate.rank.comparable_versions(&self.running.rank);
+        self.running.shape.as_ref().is_some_and(|shape| shape.number_count() == 2)
+            && versions.is_some_and(|(version, running)| version.is_same_minor_as(running))
     }
 
     fn refuse_other_product(&self, candidate: &Ranked<'_>) -> GateRefusal {
@@ -99,7 +115,7 @@ impl Gates<'_> {
         let Some((version, running)) = candidate.rank.comparable_versions(&self.running.rank)
         else {
             return match difference {
-                Difference::Commit | Difference::Unrelated => None,
+                Difference::Nightly | Difference::Unrelated => None,
                 _ => Some(Concern::MayBeNewer),
             };
         };
@@ -108,7 +124,7 @@ impl Gates<'_> {
         }
 
         let may_be_newer = match difference {
-            Difference::Commit | Difference::Unrelated => false,
+            Difference::Nightly | Difference::Unrelated => false,
             // Versions of two schemes have no order, so only the times of publication can tell.
             Difference::Scheme => match (candidate.rank.published, self.running.rank.published) {
                 (Some(published), Some(running_published)) => published >= running_published,
@@ -122,7 +138,12 @@ impl Gates<'_> {
             }
             // `1.6.0-slim` beside `1.6.0` is only another variant of the running version. It may be
             // newer only if its numbers are higher, or if its suffix may count builds.
-            Difference::Variant | Difference::VariantNumber => {
+            Difference::Base
+            | Difference::VariantNumber
+            | Difference::System
+            | Difference::WithoutFix
+            | Difference::Variant
+            | Difference::Build => {
                 !version.has_same_numbers_or_is_commit(running) || version.may_be_build_of(running)
             }
         };

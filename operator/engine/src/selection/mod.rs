@@ -3,10 +3,12 @@
 mod approval;
 pub mod build_date;
 mod dead_end;
+mod edition;
 mod form;
 mod gates;
 mod image_version;
 mod mismatch;
+mod other_form;
 mod query;
 mod running;
 mod scope;
@@ -140,6 +142,10 @@ pub struct Selection {
     /// The tags that the annotations allow and that are newer than the running version, best first.
     /// They may still be blocked or waiting.
     pub updates: Vec<String>,
+    /// For a registry, the tag of the newest release in the range that exists only in a form that
+    /// Belay would not deploy, such as on a newer Alpine. It is above all `updates`. Prereleases
+    /// and nightly builds do not count.
+    pub newer_in_other_form: Option<String>,
     /// The image tags that have been missing for too long to wait for, but should still be checked.
     pub overdue_image_tags: Vec<String>,
     /// What a user must decide, if nothing is chosen.

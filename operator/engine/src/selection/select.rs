@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use super::{
     Candidate, MAX_FALLBACKS, Obstacle, RunningImage, RunningVersion, Selection, Versions,
     gates::{Concern, GateRefusal, Gates, Ranked},
+    other_form,
     running::Mismatch,
     scope::Scope,
 };
@@ -110,14 +111,10 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
         refusals.iter().map(|refusal| concern_of(refusal.as_ref()).is_some()).collect();
     add_candidates(&mut selection, ranked, refusals, fits_no_release);
 
+    let other_forms = gates.other_forms(ranked);
+    selection.newer_in_other_form = other_form::newest(&other_forms).map(|form| form.tag.into());
     if selection.updates.is_empty() && selection.obstacle.is_none() {
-        selection.obstacle = gates.find_dead_end(ranked);
-        // The mode `observe` reports no stall, but it does report this note.
-        if let Some(Obstacle::NoNextTag(message) | Obstacle::ProbablyNoNextTag(message)) =
-            &selection.obstacle
-        {
-            selection.unclear_note.get_or_insert_with(|| message.clone());
-        }
+        gates.report_dead_end(ranked, &other_forms, &mut selection);
     }
     truncate_candidates(&mut selection, &has_concern);
 

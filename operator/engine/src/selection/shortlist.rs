@@ -35,6 +35,8 @@ const MAX_SPARE: usize = 512;
 pub struct TagFilter {
     pattern: TagPattern,
     shape: Shape,
+    /// The shape of the whole running tag, if the pattern may outlive its base image.
+    whole_shape: Option<Shape>,
     range: Option<Range>,
     prereleases: bool,
     /// With `approval`, the running major and minor version. The highest update within each is
@@ -66,7 +68,8 @@ impl TagFilter {
             }
             _ => None,
         };
-        Self { pattern, shape, range, prereleases, running_numbers, spare_tags: 0 }
+        let whole_shape = Shape::with_pattern_text(image_tag, &pattern);
+        Self { pattern, shape, whole_shape, range, prereleases, running_numbers, spare_tags: 0 }
     }
 
     /// Keeps more tags for a target that has already checked `checked` images. Otherwise many
@@ -77,6 +80,16 @@ impl TagFilter {
         // Each time that half a shortlist has been checked, a whole one is added.
         let steps = checked / (MAX_ELIGIBLE / 2);
         Self { spare_tags: (steps * MAX_ELIGIBLE).min(MAX_SPARE), ..self }
+    }
+
+    /// A tag's version, and how the tag differs from those that can follow the running one.
+    fn compare(&self, tag: &str) -> Option<(Version, Option<Difference>)> {
+        if let Some((shape, version)) = Shape::parse(tag, &self.pattern) {
+            return Some((version, self.shape.difference(&shape)));
+        }
+
+        let version = self.whole_shape.as_ref()?.successor_version(tag)?;
+        Some((version, Some(Difference::Base)))
     }
 }
 
@@ -123,11 +136,11 @@ impl<'f> Shortlist<'f> {
         }
 
         let filter = self.filter;
-        let Some((shape, version)) = Shape::parse(tag, &filter.pattern) else { return };
+        let Some((version, difference)) = filter.compare(tag) else { return };
         let is_wanted = (filter.prereleases || !version.is_prerelease())
             && filter.range.as_ref().is_none_or(|range| range.contains(&version));
 
-        let (kept, limit) = match (filter.shape.difference(&shape), is_wanted) {
+        let (kept, limit) = match (difference, is_wanted) {
             (None, true) => {
                 self.add_within_running(&version, tag);
                 (&mut self.eligible, MAX_ELIGIBLE + filter.spare_tags)
@@ -162,9 +175,11 @@ impl<'f> Shortlist<'f> {
         self.eligible.extend(self.highest_of_minor);
 
         // A tag of another shape is worth reporting only if its version is above every eligible
-        // one.
+        // one. Beside a hotfix, lower ones show which of its words name an edition.
         let mut similar: Vec<_> = self.similar.into_values().flatten().collect();
-        if let Some(highest) = self.eligible.last() {
+        if let Some(highest) = self.eligible.last()
+            && !self.filter.shape.is_hotfix()
+        {
             similar.retain(|other| other.version > highest.version);
         }
 

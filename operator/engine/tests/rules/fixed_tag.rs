@@ -86,7 +86,7 @@ impl Case {
         self.work(20);
     }
 
-    fn pods_run(&mut self, letters: &[Option<char>]) {
+    pub(crate) fn pods_run(&mut self, letters: &[Option<char>]) {
         let pod = |(number, letter): (usize, &Option<char>)| PodFacts {
             name: format!("web-{number}"),
             ready: true,

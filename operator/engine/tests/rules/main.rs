@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod act;
+mod advice;
 mod analysis;
 mod anew;
 mod approval;

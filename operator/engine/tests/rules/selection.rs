@@ -20,7 +20,7 @@ use crate::case::{HOUR, at};
 
 const NOW: i64 = 1_000 * HOUR;
 
-fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
+pub(crate) fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
     let annotations: BTreeMap<_, _> = [("repo", "acme/web")]
         .iter()
         .chain(annotations)

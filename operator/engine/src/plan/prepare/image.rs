@@ -254,10 +254,15 @@ fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
     }
     let key = target.operator.prefix.key(AnnotationKey::TagTemplate);
     // An image's tag cannot contain `+`, so Belay has put `_` in its place.
-    if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
+    if candidate.tag.contains('+')
+        && let Some(template) = target.tag_form().template().map(ToString::to_string)
+        && template.contains("{version}")
+    {
+        // The rest of the template stays, because it may name the variant.
         return format!(
-            "; if the image's tag has '-' for '+' or ends before it, set {key} to {{dashed}} or \
-             {{release}}"
+            "; if the image's tag has '-' for '+' or ends before it, set {key} to {} or {}",
+            template.replace("{version}", "{dashed}"),
+            template.replace("{version}", "{release}")
         );
     }
 

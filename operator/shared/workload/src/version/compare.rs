@@ -77,6 +77,12 @@ impl Version {
         version
     }
 
+    /// Returns the version without its suffix. The part after a `+` stays.
+    #[must_use]
+    pub fn without_suffix(&self) -> Self {
+        Self { suffix: Vec::new(), stage: Stage::Final, ..self.clone() }
+    }
+
     /// Describes how the version is numbered, up to its first `count` numbers.
     pub fn numbering(&self, count: usize) -> Numbering {
         let shape = suffix::shape(&self.suffix);

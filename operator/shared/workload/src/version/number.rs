@@ -65,6 +65,11 @@ impl NumberKind {
         Self { meaning, digits }
     }
 
+    /// Whether the number is below 1,000.
+    pub fn is_small(self) -> bool {
+        self.digits <= COUNTER_DIGITS
+    }
+
     /// The kinds of a version's numbers, followed by those of the build numbers in its suffix.
     pub(super) fn guess_all(numbers: &[u128], builds: &[u128]) -> Vec<Self> {
         let mut kinds = Vec::with_capacity(numbers.len() + builds.len());

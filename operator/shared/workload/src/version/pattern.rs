@@ -84,6 +84,25 @@ impl TagPattern {
         self.after.last() == Some(&PatternPiece::Build)
     }
 
+    /// For a pattern with `{build}`, the suffix that [`Self::version_of`] finds in the first build
+    /// of a version. That is `-r0` for `{version}-r{build}`.
+    pub fn first_build_suffix(&self) -> Option<String> {
+        if !self.has_build() {
+            return None;
+        }
+
+        let mut suffix = String::new();
+        for piece in &self.after {
+            match piece {
+                PatternPiece::Required(character) => suffix.push(*character),
+                PatternPiece::Optional(_) => {}
+                PatternPiece::Commit => return None,
+                PatternPiece::Build => suffix.push('0'),
+            }
+        }
+        Some(suffix)
+    }
+
     /// Whether two tags name different commits. An abbreviated hash names the same commit as the
     /// full hash.
     pub fn names_different_commits(&self, left_tag: &str, right_tag: &str) -> bool {

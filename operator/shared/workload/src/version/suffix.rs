@@ -89,6 +89,11 @@ impl fmt::Display for Token {
     }
 }
 
+/// Whether a word is followed by a platform's version, as `jdk` is, and never by a build number.
+pub fn is_platform(word: &str) -> bool {
+    PLATFORM_WORDS.contains(&word)
+}
+
 /// Whether a word looks like a commit hash, with or without the `g` of `git describe`.
 pub fn is_commit(word: &str) -> bool {
     let hash = word.strip_prefix('g').unwrap_or(word);
