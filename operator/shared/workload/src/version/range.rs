@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use semver::{Comparator, Op, Prerelease, VersionReq};
 
-use super::{InvalidRule, MAX_RULE_LENGTH, Version, display_as_text};
+use super::{InvalidRule, MAX_RULE_LENGTH, Version, display_as_text, suffix::Token};
 use crate::text::starts_with_digit;
 
 const EXPECTED: &str = "a range of versions";
@@ -38,36 +38,60 @@ impl Range {
         })
     }
 
-    /// Excludes `highest`, and also the versions between `kept` and it if `kept` is given.
-    #[must_use]
-    pub fn without(&self, kept: Option<&Version>, highest: &Version) -> Self {
-        let below = match kept {
-            Some(kept) => comparator(Op::LessEq, kept),
-            None => comparator(Op::Less, highest),
-        };
-        let above = comparator(Op::Greater, highest);
-
-        let mut alternatives = Vec::new();
-        for alternative in &self.alternatives {
-            if !alternative.matches(&highest.to_semver()) {
-                alternatives.push(alternative.clone());
-                continue;
+    /// The range without these versions. A version with a suffix is excluded only with that suffix.
+    /// Returns `None` if such a range would be too long, or would exclude their next builds too.
+    pub fn without(&self, versions: &[Version]) -> Option<Self> {
+        let mut range = self.clone();
+        for version in versions {
+            // A range compares only three numbers, and nothing after a `+`.
+            if version.numbers.len() > 3 || !version.build.is_empty() {
+                return None;
             }
-            for bound in [&below, &above] {
-                alternatives.push(alternative.comparators.iter().chain([bound]).cloned().collect());
+
+            let alternatives = range.alternatives.iter().flat_map(|whole| split_at(whole, version));
+            let texts: Vec<_> = alternatives.map(|alternative| alternative.to_string()).collect();
+            range = texts.join(" || ").parse().ok()?;
+
+            // Some comparators, such as `~1.2`, match no version whose suffix is compared.
+            let mut next_build = version.clone();
+            next_build.suffix.push(Token::Number(1));
+            let loses_next_build = !version.suffix.is_empty() && !range.contains(&next_build);
+            if loses_next_build || range.contains(version) {
+                return None;
             }
         }
-
-        let texts: Vec<_> = alternatives.iter().map(VersionReq::to_string).collect();
-        Self { text: texts.join(" || "), alternatives }
+        Some(range)
     }
 }
 
-/// Compares with a version. Only a prerelease keeps its suffix, because `-alpine` changes no order.
+/// The parts of an alternative that lie below and above a version.
+fn split_at(alternative: &VersionReq, version: &Version) -> Vec<VersionReq> {
+    if !alternative.matches(&version.to_semver()) {
+        return vec![alternative.clone()];
+    }
+
+    let with_bound = |op| {
+        // The new bound is closer to the version than any other bound on that side.
+        let others = alternative.comparators.iter().filter(|other| other.op != op);
+        others.cloned().chain([comparator(op, version)]).collect::<VersionReq>()
+    };
+
+    // No version lies between two patches that follow each other.
+    let below = comparator(Op::Less, version);
+    let previous_patch = below.patch.and_then(|patch| patch.checked_sub(1));
+    let above_previous = Comparator { op: Op::Greater, patch: previous_patch, ..below.clone() };
+    if below.pre.is_empty()
+        && previous_patch.is_some()
+        && alternative.comparators.contains(&above_previous)
+    {
+        return vec![with_bound(Op::Greater)];
+    }
+    vec![with_bound(Op::Less), with_bound(Op::Greater)]
+}
+
 fn comparator(op: Op, version: &Version) -> Comparator {
     let semver::Version { major, minor, patch, .. } = version.to_semver();
-    let suffix = if version.is_prerelease() { version.dotted_suffix() } else { String::new() };
-    let pre = Prerelease::new(&suffix).unwrap_or_default();
+    let pre = Prerelease::new(&version.dotted_suffix()).unwrap_or_default();
     Comparator { op, major, minor: Some(minor), patch: Some(patch), pre }
 }
 
@@ -200,21 +224,26 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("^1", Some("1.1.0"), "1.3.0", "^1, <=1.1.0 || ^1, >1.3.0")]
-    #[case("*", None, "1.2.0-alpine", "<1.2.0 || >1.2.0")]
-    #[case("^1 || 2.x", None, "2.1.0-rc1", "^1 || 2.*, <2.1.0-rc.1 || 2.*, >2.1.0-rc.1")]
+    #[case("^1", "1.3.0", Some("^1, <1.3.0 || ^1, >1.3.0"))]
+    #[case("*", "1.2.0 1.4.0", Some("<1.2.0 || >1.2.0, <1.4.0 || >1.4.0"))]
+    #[case("~1.1", "1.1.1 1.1.2 1.1.3", Some("~1.1, <1.1.1 || ~1.1, >1.1.3"))]
+    #[case("^1 || 2.x", "2.1.1", Some("^1 || 2.*, <2.1.1 || 2.*, >2.1.1"))]
+    #[case("^2", "2.1.0-rc1", Some("^2, <2.1.0-rc.1 || ^2, >2.1.0-rc.1"))]
+    #[case("^2", "2.1.0-r3", Some("^2, <2.1.0-r.3 || ^2, >2.1.0-r.3"))]
+    #[case::next_build_would_be_lost("~2.1", "2.1.4-r3", None)]
+    #[case::four_numbers("^2", "2.1.0.7", None)]
+    #[case::after_a_plus("^2", "2.1.0+b7", None)]
+    #[case::too_long("^1", "1.1.0 1.2.0 1.3.0 1.4.0 1.5.0 1.6.0 1.7.0 1.8.0 1.9.0 1.10.0", None)]
     fn blocked_versions_can_be_cut_out(
         #[case] range: Range,
-        #[case] kept: Option<&str>,
-        #[case] highest: &str,
-        #[case] expected: &str,
+        #[case] blocked: &str,
+        #[case] expected: Option<&str>,
     ) {
-        let highest = Version::parse(highest).unwrap();
+        let blocked: Vec<_> = blocked.split(' ').filter_map(Version::parse).collect();
 
-        let text = range.without(kept.and_then(Version::parse).as_ref(), &highest).to_string();
+        let narrowed = range.without(&blocked);
 
-        assert_eq!(text, expected);
-        assert!(!text.parse::<Range>().unwrap().contains(&highest));
+        assert_eq!(narrowed.map(|range| range.to_string()).as_deref(), expected);
     }
 
     #[rstest]
