@@ -62,6 +62,17 @@ async fn the_plan_names_every_consequence_and_nothing_happens_without_a_yes() ->
     has(&unknown.stderr, &["the named Release does not exist", "kubectl release history web"])?;
     let too_far = cli(&bed, &["rollback", "web", "--to", "-2", "--yes"]).run().await;
     has(&too_far.stderr, &["only 1 to roll back to"])?;
+
+    // A version is mistaken for a second target, with or without the confirmation.
+    let releases = bed.releases().list(&ListParams::default()).await?;
+    let release = releases.items.first().context("there is no Release")?.name_any();
+    for version in ["1.0.0", "v1.0.0", "1.0.7", &release] {
+        for last in ["--yes", "--hold"] {
+            let mistaken = cli(&bed, &["rollback", "web", version, last]).run().await;
+            ensure!(mistaken.exit == Exit::Usage, "{mistaken:?}");
+            has(&mistaken.stderr, &[&format!("kubectl release rollback web --to {version}")])?;
+        }
+    }
     ensure!(bed.rollbacks().list(&ListParams::default()).await?.items.is_empty());
     operator.stop().await
 }

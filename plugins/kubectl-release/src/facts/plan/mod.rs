@@ -22,6 +22,7 @@ use belay_engine::{
 use jiff::Timestamp;
 
 pub(super) use self::route::choose_route;
+pub(crate) use self::route::names_release;
 pub use self::{
     deploy::{DeployProgress, Members},
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},

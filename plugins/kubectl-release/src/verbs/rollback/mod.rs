@@ -4,6 +4,7 @@ pub mod args;
 mod create;
 mod follow;
 mod lines;
+mod mistaken;
 
 use belay_api::{NamedValue as _, NextStep, rollback::Driver, shell::quote};
 use serde_json::Value;
@@ -59,6 +60,9 @@ async fn select_targets(
         }
         1 => {}
         _ => return Err(Error::usage("names, --all and -l exclude each other")),
+    }
+    if let [first, further @ ..] = args.names.as_slice() {
+        Box::pin(mistaken::refuse_versions(first, further, session)).await?;
     }
     // For `--all` and `-l`, clap has required `--yes` already.
     if args.names.len() > 1 && !args.yes {
