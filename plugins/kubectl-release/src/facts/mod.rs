@@ -20,6 +20,7 @@ pub mod plan;
 pub mod pods;
 pub mod serving;
 pub mod setup;
+pub mod short_tag;
 pub mod summary;
 pub mod timeline;
 pub mod values;

@@ -11,6 +11,7 @@ use crate::{
         age,
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
         obstacle::{next_try, outside_range, versions_at_gates},
+        short_tag::describe_missed_patches,
     },
     print::{Line, Paint},
     verbs::display::{DisplayOptions, field, unknown_value},
@@ -130,6 +131,9 @@ impl TargetView<'_> {
         for remark in &diagnosis.remarks {
             let paint = if remark.is_warning { Paint::Warn } else { Paint::Plain };
             notes.push(Line::styled(paint, remark.sentence()));
+        }
+        if let Some(live) = &self.live {
+            notes.extend(describe_missed_patches(&self.status, live, &self.prefix).map(Line::from));
         }
         // These workloads ran the same image as this one, and now run another version.
         for workload in &self.snapshot.left_behind {
