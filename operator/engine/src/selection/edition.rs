@@ -25,7 +25,7 @@ const CODE_NAMES: [(&str, &str, u64); 12] = [
     ("resolute", "ubuntu", 26),
 ];
 /// Words that mark a single fix, after which the ordinary releases go on without that word.
-const HOTFIX_WORDS: [&str; 4] = ["hotfix", "fix", "bugfix", "hf"];
+const HOTFIX_WORDS: [&str; 6] = ["hotfix", "fix", "bugfix", "hf", "patch", "security"];
 
 /// What the suffix of a tag says about its image.
 #[derive(Debug, Default)]

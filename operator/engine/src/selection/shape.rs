@@ -65,9 +65,9 @@ pub(super) enum Difference {
     Scheme,
     /// `1.7` beside `1.6.0`.
     Length,
-    /// `1.7.0-3` or `1.7.0-build.3` beside `1.6.0`, which may be a release or a nightly build.
+    /// `1.7.0-3` or `1.7.0-hotfix` beside `1.6.0`, which may matter but is no ordinary release.
     Build,
-    /// `1.7.0-4f1c9a2`, `1.7.0-20260101`, `1.7.0-nightly` or `1.7.0-hotfix` beside `1.6.0`.
+    /// `1.7.0-4f1c9a2`, `1.7.0-20260101` or `1.7.0-nightly` beside `1.6.0`.
     Nightly,
     /// The tag does not resemble the running one at all.
     Unrelated,
@@ -203,9 +203,9 @@ impl Shape {
         let own = self.edition();
         let other = tag.edition();
 
-        if other.is_hotfix() || tag.is_nightly_beside(self) {
+        if tag.is_nightly_beside(self) {
             Difference::Nightly
-        } else if tag.adds_only_a_number_to(self) {
+        } else if other.is_hotfix() || tag.adds_only_a_number_to(self) {
             Difference::Build
         } else if own.is_same_as(&other) {
             if own.system == other.system { Difference::Base } else { Difference::System }

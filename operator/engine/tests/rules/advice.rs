@@ -203,6 +203,10 @@ fn pairs(words: &str) -> Vec<(&str, &str)> {
     Registry, "range=^3", "3.4.0-hotfix.2-alpine", "3.4.1-alpine 3.4.1",
     "set belay.dev/tag-template to {version}-alpine", ["3.4.2-alpine", "3.5.0-alpine"]
 )]
+#[case::security_fix(
+    Registry, "range=^3", "3.4.0-security-01", "3.4.1 3.4.2-patch1",
+    "set belay.dev/tag-template to {version}", ["3.4.2", "3.5.0"]
+)]
 #[case::named_hotfix(
     Registry, "range=^3", "3.4.0-fix-checkout", "3.4.1",
     "set belay.dev/tag-template to {version}", ["3.4.2", "3.5.0"]
