@@ -21,7 +21,9 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 }
 
 #[rstest]
+#[case::advice("advice", Major::Four)]
 #[case::choices("choices", Major::Four)]
+#[case::developer("developer", Major::Four)]
 #[case::two_clusters("two-clusters", Major::Four)]
 #[case::ways_back("ways-back", Major::Four)]
 #[case::dropped("dropped", Major::Four)]
