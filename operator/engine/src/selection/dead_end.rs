@@ -39,14 +39,14 @@ impl Gates<'_> {
             && next.difference != Difference::Length
         {
             let step = self.how_to_follow_form(next, tags);
-            let message = self.describe_retired_form(&tag, next, other_forms, step.as_deref());
+            let message = self.describe_retired_form(next, other_forms, step.as_deref());
             // The notes about single tags know no such step.
             if step.is_some() || next.is_outside_pattern {
                 selection.unclear_note = Some(message.clone());
             }
             self.judge_retired_form(message, shape, next, other_forms)
         } else {
-            self.find_unlike_repository(&tag, tags)
+            self.find_unlike_repository(tags)
         };
 
         if let Some(Obstacle::NoNextTag(message) | Obstacle::ProbablyNoNextTag(message)) = &obstacle
@@ -72,11 +72,12 @@ impl Gates<'_> {
         ))
     }
 
-    fn find_unlike_repository(&self, tag: &str, tags: &[Ranked<'_>]) -> Option<Obstacle> {
+    fn find_unlike_repository(&self, tags: &[Ranked<'_>]) -> Option<Obstacle> {
         if tags.iter().any(|listed| listed.mismatch.is_none()) {
             return None;
         }
 
+        let tag = self.running_tag();
         let key = self.key(AnnotationKey::TagPattern);
         Some(Obstacle::ProbablyNoNextTag(format!(
             "the repository has no tag that can follow {tag}; check its name and {key}"
@@ -143,7 +144,6 @@ impl Gates<'_> {
     /// Names the newer tags, of which `next` is most like the running one. `step` leads to it.
     fn describe_retired_form(
         &self,
-        tag: &str,
         next: &OtherForm<'_>,
         other_forms: &[OtherForm<'_>],
         step: Option<&str>,
@@ -153,6 +153,7 @@ impl Gates<'_> {
             Some(newest) => (format!("{} and {}", next.tag, newest.tag), "tags like the first"),
             None => (next.tag.to_owned(), "them"),
         };
+        let tag = self.running_tag();
         let problem = format!("newer versions such as {seen} have no tag like {tag}");
 
         if let Some(step) = step {

@@ -51,7 +51,8 @@ impl Gates<'_> {
     /// Whether the candidate is one such as `7.4.2`, while `7.4` runs.
     fn is_patch_of_short_tag(&self, candidate: &Ranked<'_>) -> bool {
         let versions = candidate.rank.comparable_versions(&self.running.rank);
-        self.running.shape.as_ref().is_some_and(|shape| shape.number_count() == 2)
+        self.context.chosen.is_none()
+            && self.running.shape.as_ref().is_some_and(|shape| shape.number_count() == 2)
             && versions.is_some_and(|(version, running)| version.is_same_minor_as(running))
     }
 
