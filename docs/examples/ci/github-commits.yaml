@@ -1,5 +1,5 @@
 # A job for GitHub Actions that deploys each commit. Helm applies the chart, and Belay rolls the image out.
-# It needs Helm 3 or 4, kubectl, jq, and the role `edit` in the namespace. Push the image before it runs.
+# It needs Helm 3 or 4, kubectl, jq, and the rights in rights.yaml. Push the image before it runs.
 name: Deploy the commit
 on:
   push:

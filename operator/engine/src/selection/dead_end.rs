@@ -164,10 +164,8 @@ impl Gates<'_> {
                 if has_pattern { AnnotationKey::TagPattern } else { AnnotationKey::TagTemplate };
             format!("{problem}, and {} leaves them out", self.key(key))
         } else {
-            format!(
-                "{problem}, and may be another edition; to change to such a tag, set the image \
-                 yourself once"
-            )
+            let step = self.how_to_change_form(next.tag);
+            format!("{problem}, and may be another edition; to change to such a tag, {step}")
         }
     }
 

@@ -10,7 +10,7 @@ use super::{
     running::Mismatch,
     shape::{Difference, Shape},
 };
-use crate::version::Rank;
+use crate::version::{Rank, Version};
 
 impl Gates<'_> {
     pub(super) fn check_mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
@@ -95,14 +95,27 @@ impl Gates<'_> {
             )
         } else if follows_registry {
             format!(
-                "it has a different form from {running}, which runs; to follow such tags, set the \
-                 image yourself once"
+                "it has a different form from {running}, which runs; to follow such tags, {}",
+                self.how_to_change_form(&candidate.release.tag)
             )
         } else {
             format!(
                 "its suffix may name another variant than {running}, which runs; to follow such \
                  tags, set {key}"
             )
+        }
+    }
+
+    /// `deploy` keeps the form of the tags that a target follows, unless a plain version ends a
+    /// suffix that newer versions do not have.
+    pub(super) fn how_to_change_form(&self, tag: &str) -> &'static str {
+        let is_plain = Version::parse(tag).is_some_and(|version| !version.has_suffix());
+        let running = self.running.rank.version.as_ref();
+        let has_form = self.settings.has_tag_pattern || self.settings.tag_template.is_some();
+        if is_plain && running.is_some_and(Version::has_suffix) && !has_form {
+            "name it once with kubectl release deploy"
+        } else {
+            "set the image yourself once"
         }
     }
 

@@ -167,3 +167,26 @@ fn a_version_above_the_range_names_a_range_that_works(
     assert_eq!(shop.outcome(), "2.0.1");
     assert_eq!(shop.members[0].note(), "");
 }
+
+#[rstest]
+fn one_step_leads_on_from_a_hotfix_in_the_chart_of_a_rebuilt_cluster(
+    #[values("517-repair-checkout", "2026-12-24", "SHOP-2041", "1.0.0-urgent")] hotfix: &str,
+    #[values("^1", ">=1")] range: &str,
+) {
+    let mut web = World::new(3, false);
+    web.follow_tags();
+    web.annotate("range", Some(range));
+    web.publish(hotfix, true);
+    web.deployment.pods.clear();
+    web.write_image("helm", &image(hotfix));
+    let mut shop = Namespace { members: vec![web], ..Namespace::default() };
+    assert_eq!(shop.outcome_of_release("1.0.1"), hotfix);
+
+    let conditions = &shop.members[0].target().unwrap().status.conditions;
+    let names_step =
+        |message: &str| message.contains("kubectl release deploy") && message.contains("1.0.1");
+    assert!(conditions.iter().any(|condition| names_step(&condition.message)), "{conditions:#?}");
+
+    assert_eq!(shop.outcome_of("1.0.1", PLAIN), "1.0.1");
+    assert_eq!(shop.outcome_of_release("1.0.2"), "1.0.2");
+}

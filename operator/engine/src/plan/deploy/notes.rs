@@ -3,9 +3,13 @@
 
 use belay_api::shell::quote;
 
-use super::ordinary;
+use super::{ordinary, version};
 use crate::{
-    deploy::OrdinaryRelease, history::tag, plan::target_view::Target, selection::Selection,
+    deploy::{OrdinaryRelease, numbers::version_of},
+    history::tag,
+    plan::target_view::Target,
+    selection::{Obstacle, Selection},
+    version::TagParts,
 };
 
 /// Says that Belay 0.3.0 took the running tag for a wrong version, and how updates go on.
@@ -19,14 +23,16 @@ pub(crate) fn describe_miscount(target: &Target<'_>) -> Option<String> {
     ))
 }
 
-/// Adds what only the record of the running choice can explain.
+/// Adds why the running tag keeps a release away, if a person has chosen that tag.
 pub(crate) fn explain_choice(target: &Target<'_>, selection: &mut Selection) {
     let Some(active) = target.active else { return };
-    let Some(chosen) = target.choice_of(tag(active)) else { return };
-    let Some(counts_as) = &chosen.counts_as else { return };
     if !selection.updates.is_empty() {
         return;
     }
+    let Some(chosen) = target.choice_of(tag(active)) else {
+        return explain_odd_tag(target, tag(active), selection);
+    };
+    let Some(counts_as) = &chosen.counts_as else { return };
 
     // Whoever deploys commits by name does not wait for Belay to find one. The note stays.
     if target.has_no_order(active) {
@@ -46,6 +52,40 @@ pub(crate) fn explain_choice(target: &Target<'_>, selection: &mut Selection) {
             deploy_command(target, &release)
         ));
     }
+}
+
+/// In a rebuilt cluster, the chart may name a tag such as `517-repair-checkout`, and no record says
+/// what it counts as.
+fn explain_odd_tag(target: &Target<'_>, running: &str, selection: &mut Selection) {
+    let pattern = &target.settings.tag_pattern;
+    let is_dotted = TagParts::parse(running).is_some_and(|parts| parts.numbers.contains('.'));
+    let has_release =
+        !target.settings.repo.is_registry() && target.listed_version(running).is_some();
+    if (is_dotted && version::is_plain(running)) || has_release {
+        return;
+    }
+
+    let listed = target.versions().into_iter().flat_map(|versions| &versions.items);
+    let releases = listed.filter(|listed| {
+        !listed.draft && !listed.prerelease && version::ends_odd_tag(target, &listed.tag, running)
+    });
+    let Some(newest) = releases.max_by_key(|listed| version_of(&listed.tag, pattern)) else {
+        return;
+    };
+    let Some(image_tag) = target.image_tag(&target.tag_form(), &newest.tag) else { return };
+    if !target.settings.repo.is_registry() && !version::is_plain(&image_tag) {
+        return;
+    }
+
+    let message = format!(
+        "{running} is not numbered like the releases, so none replaces it; to go on with {}, run: {}",
+        newest.tag,
+        deploy_command(target, &newest.tag)
+    );
+    if selection.obstacle.is_some() {
+        selection.obstacle = Some(Obstacle::NoNextTag(message.clone()));
+    }
+    selection.unclear_note = Some(message);
 }
 
 fn deploy_command(target: &Target<'_>, tag: &str) -> String {

@@ -50,7 +50,6 @@ pub(super) fn tags_of(target: &Target<'_>, candidate: &Candidate) -> Option<Ordi
 /// version or a later one with the suffix, as it has with `-alpine` and has not with `-hotfix`.
 fn ends_suffix(target: &Target<'_>, chosen: &str, named: &Version) -> bool {
     let settings = &target.settings;
-    let is_plain = Version::parse(chosen).is_some_and(|version| !version.has_suffix());
     let is_form_derived = settings.tag_template.is_none() && !settings.has_tag_pattern;
     let has_successor = |listed: &ListedVersion| {
         version_of(&listed.tag, &settings.tag_pattern)
@@ -58,7 +57,7 @@ fn ends_suffix(target: &Target<'_>, chosen: &str, named: &Version) -> bool {
     };
 
     settings.repo.is_registry()
-        && is_plain
+        && version::is_plain(chosen)
         && is_form_derived
         && !releases_like_running(target).iter().any(has_successor)
 }

@@ -138,17 +138,27 @@ pub(super) fn version_in(target: &Target<'_>, tag: &str, running: &str) -> Optio
 pub(super) fn ends_odd_tag(target: &Target<'_>, named: &str, running: &str) -> bool {
     let settings = &target.settings;
     let pattern = &settings.tag_pattern;
-    let is_followed = |tag: &str| match &settings.range {
-        Some(range) => version_of(tag, pattern).is_some_and(|version| range.contains(&version)),
-        None => target.listed_version(tag).is_some(),
+    let is_followed = |tag: &str| {
+        let is_listed = target.listed_version(tag).is_some();
+        let Some(range) = &settings.range else { return is_listed };
+        version_of(tag, pattern).is_some_and(|version| range.contains(&version))
+    };
+    // An open range such as `>=1` also contains 517.
+    let has_likes = || {
+        let mut listed = target.versions().into_iter().flat_map(|versions| &versions.items);
+        listed.any(|other| other.tag != running && has_form_of(&other.tag, running, pattern))
     };
 
-    let is_plain = Version::parse(named).is_some_and(|version| !version.has_suffix());
-    is_plain
+    is_plain(named)
         && version_in(target, named, running).is_some()
         && version_of(running, pattern).is_some()
         && version_in_choice(running, named, pattern).is_none()
-        && (settings.is_manual || (is_followed(named) && !is_followed(running)))
+        && (settings.is_manual || (is_followed(named) && !(is_followed(running) && has_likes())))
+}
+
+/// Whether a tag is a version with nothing after it.
+pub(super) fn is_plain(tag: &str) -> bool {
+    Version::parse(tag).is_some_and(|version| !version.has_suffix())
 }
 
 /// Whether the tag `named` has lower numbers than the tag `other`.

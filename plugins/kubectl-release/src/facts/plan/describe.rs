@@ -91,7 +91,9 @@ pub(super) fn describe_next_update(
 
     let from_tag = history::tag(from);
     let to_tag = history::tag(to);
-    let has_no_order = Rank::from_undated_tag(from_tag, &live.tag_pattern(prefix)).has_no_order();
+    let pattern = live.tag_pattern(prefix);
+    let has_no_order =
+        Rank::from_undated_tag(from_tag, &pattern).without_commit(&pattern).has_no_order();
     let is_digest = history::version(from).is_digest();
 
     let blocked = if !will_block {
@@ -202,9 +204,10 @@ mod tests {
         .unwrap();
         let live = LiveWorkload::from_object(&workload, &prefix);
         let will_hold = false;
+        let will_block = true;
 
-        let text =
-            describe_next_update(&live, &prefix, &release("v2.1.0"), &release("v2.0.0"), will_hold);
+        let (from, to) = (release("v2.1.0"), release("v2.0.0"));
+        let text = describe_next_update(&live, &prefix, &from, &to, will_hold, will_block);
         assert!(text.starts_with(expected), "{text}");
     }
 }

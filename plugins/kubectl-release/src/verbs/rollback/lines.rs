@@ -79,6 +79,8 @@ pub(super) fn for_page(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
 
     let next = if target.live.is_held(&target.prefix) {
         "Updates stay on hold."
+    } else if target.live.is_in_manual_mode(&target.prefix) {
+        "Belay deploys the next version that somebody names, unless you hold updates."
     } else {
         "Belay deploys the next new release, unless you hold updates."
     };
