@@ -174,11 +174,11 @@ impl TemplateAction<'_> {
 
         // `default (printf "v%s" .Chart.AppVersion)` adds nothing to a tag that is set.
         let formats_default = self.code.contains(&format!("\" {APP_VERSION}"));
-        let before_tag = if uses_printf && !formats_default {
-            self.code.split_once("%s\"")?.0
-        } else {
-            self.before
-        };
+        let format = self.code.split_once("%s\"").map(|(start, _)| start);
+        // A format with a colon, such as `"%s:%s"`, makes the whole image whatever the default is.
+        let formats_image = format.is_some_and(|start| start.contains(':'));
+        let before_tag =
+            if uses_printf && (formats_image || !formats_default) { format? } else { self.before };
 
         // The prefix is what stands between the colon after the repository and the tag.
         match before_tag.rsplit_once(':')?.1 {

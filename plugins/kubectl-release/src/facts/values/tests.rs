@@ -161,6 +161,18 @@ fn written(installation: &Installation, keys: &str) -> Result<String, Error> {
     "image: acme/web:{{ .Values.image.tag | default (printf \"v%s\" .Chart.AppVersion) }}",
     "image.tag=v2.0.0"
 )]
+#[case::v_before_the_default_within_printf(
+    "image: {repository: acme/web, tag: ''}",
+    "acme/web:v1.0.0 acme/web:v2.0.0",
+    "image: {{ printf \"%s:%s\" .Values.image.repository (.Values.image.tag | default (print \"v\" .Chart.AppVersion)) }}",
+    "image.tag=v2.0.0"
+)]
+#[case::v_before_both_within_printf(
+    "image: {repository: acme/web, tag: ''}",
+    "acme/web:v1.0.0 acme/web:v2.0.0",
+    "image: {{ printf \"%s:v%s\" .Values.image.repository (default (printf \"%s\" .Chart.AppVersion) .Values.image.tag) }}",
+    "image.tag=2.0.0"
+)]
 #[case::digest_key(
     "image: {repository: acme/web, tag: 1.0.0, digest: ''}",
     "acme/web:1.0.0 acme/web:2.0.0@sha256:NEW",
