@@ -38,7 +38,8 @@ jobs:
         tar -xzf "$tools/$archive" -C "$tools" kubectl-release
         echo "$tools" >> "$GITHUB_PATH"
     - name: Log in to the cluster
-      # You can replace this step with your cloud provider's login.
+      # You can replace this step with your cloud provider's login. If that uses OIDC, also add `id-token: write` to
+      # `permissions` above.
       env:
         KUBECONFIG_TEXT: ${{ secrets[matrix.kubeconfig] }}
       run: |
