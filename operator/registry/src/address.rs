@@ -17,6 +17,22 @@ pub(super) fn is_public(address: IpAddr) -> bool {
     }
 }
 
+/// Whether an address is link-local, or another one at which a cloud serves a machine's metadata.
+pub(super) fn is_link_local(address: IpAddr) -> bool {
+    match address {
+        // The second one is Alibaba's metadata server.
+        IpAddr::V4(address) => address.is_link_local() || address.octets() == [100, 100, 100, 200],
+        IpAddr::V6(address) => match address.segments() {
+            [0, 0, 0, 0, 0, 0 | 0xffff, high, low]
+            | [0x64, 0xff9b, 0, 0, 0, 0, high, low]
+            | [0x2002, high, low, ..] => is_link_local(embedded_v4(high, low).into()),
+            // The metadata servers of AWS and Google.
+            [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..] => true,
+            _ => address.is_unicast_link_local(),
+        },
+    }
+}
+
 fn is_public_v4(address: Ipv4Addr) -> bool {
     #[expect(clippy::match_same_arms, reason = "each arm names one range")]
     match address.octets() {
@@ -112,5 +128,17 @@ mod tests {
     #[case("4000::1", false)]
     fn public_addresses_are_told_from_all_others(#[case] address: &str, #[case] public: bool) {
         assert_eq!(is_public(address.parse().unwrap()), public);
+    }
+
+    #[rstest]
+    #[case("169.254.10.1", true)]
+    #[case("::ffff:169.254.10.1", true)]
+    #[case("fe80::1", true)]
+    #[case("fd00:ec2::254", true)]
+    #[case("10.0.0.1", false)]
+    #[case("fd00::1", false)]
+    #[case("::1", false)]
+    fn link_local_addresses_are_told_from_private_ones(#[case] address: &str, #[case] is: bool) {
+        assert_eq!(is_link_local(address.parse().unwrap()), is);
     }
 }

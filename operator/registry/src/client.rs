@@ -10,9 +10,9 @@ use std::{
 use reqwest::Url;
 
 use super::{
-    CloudIdentity, DnsLookup, HostPolicy, HostRefusal, RegistryError, RequestKind,
-    cache::ContentCache, identity::CloudTokens, resolver::checked_client_builder,
-    sessions::Sessions, throttles::Throttles,
+    CloudIdentity, DnsLookup, HostPolicy, HostRefusal, Patience, RegistryError, RequestKind,
+    cache::ContentCache, identity::CloudTokens, login_check::LoginChecks,
+    resolver::checked_client_builder, sessions::Sessions, throttles::Throttles,
 };
 use crate::support::{
     clock::Clock,
@@ -31,12 +31,15 @@ pub struct RegistrySettings {
     /// Resolves host names.
     pub lookup: DnsLookup,
     pub clock: Clock,
-    /// The proxy for all requests. With one, `hosts` must be [closed](HostPolicy::closed).
+    /// The proxy for all requests. It resolves names itself, so `hosts` must be
+    /// [closed](HostPolicy::closed) unless the user trusts it with that.
     pub proxy: Option<Proxy>,
     /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,
     /// The operator's cloud identity.
     pub identity: Option<CloudIdentity>,
+    /// Set if a person waits for the answers.
+    pub patience: Option<Patience>,
 }
 
 impl RegistrySettings {
@@ -52,6 +55,7 @@ impl RegistrySettings {
             proxy: None,
             credentials_file: None,
             identity: None,
+            patience: None,
         }
     }
 }
@@ -65,9 +69,11 @@ pub struct Registry {
     throttles: Mutex<Throttles>,
     pub(super) contents: ContentCache,
     pub(super) sessions: Sessions,
-    timeout: Duration,
+    pub(super) timeout: Duration,
     pub(super) size_limit: usize,
     pub(super) clock: Clock,
+    pub(super) patience: Option<Patience>,
+    pub(super) login_checks: LoginChecks,
 }
 
 impl Registry {
@@ -99,6 +105,8 @@ impl Registry {
             timeout: settings.timeout,
             size_limit: settings.size_limit,
             clock: settings.clock,
+            patience: settings.patience,
+            login_checks: LoginChecks::default(),
         })
     }
 
@@ -114,20 +122,30 @@ impl Registry {
         Ok(url)
     }
 
-    /// Runs `work` with the timeout for one image.
+    /// Runs `work` with the timeout for one image. With [`Patience`], only each request has that
+    /// timeout, because the wait for a rate limit may be longer.
     pub(super) async fn with_timeout<T>(
         &self,
         host: &str,
         work: impl Future<Output = Result<T, RegistryError>>,
     ) -> Result<T, RegistryError> {
-        match tokio::time::timeout(self.timeout, work).await {
-            Ok(result) => result,
-            Err(_) => Err(RegistryError::deadline(host, self.timeout)),
-        }
+        let timeout = if self.patience.is_some() { Duration::MAX } else { self.timeout };
+        within(timeout, host, work).await
     }
 
     pub(super) fn throttles(&self) -> MutexGuard<'_, Throttles> {
         self.throttles.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) async fn within<T>(
+    timeout: Duration,
+    host: &str,
+    work: impl Future<Output = Result<T, RegistryError>>,
+) -> Result<T, RegistryError> {
+    match tokio::time::timeout(timeout, work).await {
+        Ok(result) => result,
+        Err(_) => Err(RegistryError::deadline(host, timeout)),
     }
 }
 

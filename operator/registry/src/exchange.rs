@@ -8,17 +8,20 @@ use http::{Method, StatusCode, header};
 use jiff::Timestamp;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
+use tokio::time::Instant;
 
 use super::{
-    Access, HostRefusal, Registry, RegistryError, RequestKind, ResponseProblem,
+    Access, HostRefusal, Patience, Registry, RegistryError, RequestKind, ResponseProblem,
+    client::within,
     hosts::host_name,
-    pace::{FIRST_GAP, Priority},
+    pace::{HostPace, Priority, Tempo},
+    patience::Refusal,
     reply::Reply,
     throttles::{Bucket, DelayScope},
 };
 use crate::support::{
     body::{self, BodyError},
-    clock::after,
+    clock::{after, between},
     retry_after,
 };
 
@@ -113,8 +116,7 @@ impl Registry {
         }
     }
 
-    /// Sends a request within the host's rate limit. If the host refuses a request for tags, or any
-    /// request while it is being paced, the request is repeated after a short delay.
+    /// Sends a request within the host's rate limit, and repeats it if that is worth the wait.
     async fn send_within_limit(
         &self,
         request: &RegistryRequest<'_>,
@@ -127,27 +129,40 @@ impl Registry {
 
         let bucket = Bucket { host: host.clone(), credential_id: request.access.credential_id };
         let is_anonymous = bucket.credential_id.is_none();
+        let throttled = |until, was_sent| RegistryError::Throttled {
+            host: host.clone(),
+            kind,
+            until,
+            was_sent,
+            is_anonymous,
+        };
         let scope = request.delay_scope();
-        let priority = if request.is_list() { Priority::List } else { Priority::ImageCheck };
+        // For a person, a limit on pulls must not slow the lists down, and no request is urgent.
+        let (paced_scope, priority) = match self.patience {
+            Some(_) => (scope, Priority::List),
+            None if request.is_list() => (DelayScope::All, Priority::List),
+            None => (DelayScope::All, Priority::ImageCheck),
+        };
         let mut waited = Duration::ZERO;
 
         loop {
-            // A host has a pace, which is a gap between requests, once it has refused a list.
-            let pace = self.throttles().pace(&bucket);
+            // A host has a pace, which is a gap between requests, once it has refused one.
+            let pace = self.throttles().pace(&bucket, paced_scope);
             if let Some(pace) = &pace {
                 pace.wait_for_turn(priority).await;
             }
-            if let Some(until) = self.throttles().delayed_until(&bucket, scope, self.clock.now()) {
-                return Err(RegistryError::Throttled {
-                    host,
-                    kind,
-                    until,
-                    was_sent: false,
-                    is_anonymous,
-                });
+            let delayed_until = self.throttles().delayed_until(&bucket, scope, self.clock.now());
+            if let Some(until) = delayed_until {
+                let delay = between(self.clock.now(), until);
+                if !self.patience.is_some_and(|patience| patience.outlasts(delay)) {
+                    return Err(throttled(until, false));
+                }
+                self.throttles().start_pace(&bucket, paced_scope, Tempo::PERSON).pause_for(delay);
+                continue;
             }
 
-            let reply = self.with_timeout(&host, self.send(request, &host)).await?;
+            let sent = Instant::now();
+            let reply = within(self.timeout, &host, self.send(request, &host)).await?;
             let now = self.clock.now();
             let Some(throttling) = Throttling::in_reply(&reply, now) else {
                 if let Some(pace) = pace {
@@ -156,33 +171,26 @@ impl Registry {
                 return Ok(reply);
             };
 
-            if request.is_list() || pace.is_some() {
-                let pace = self.throttles().start_pace(&bucket);
-                // The retries of one request widen the gap between requests only once.
-                let is_first_refusal = waited.is_zero();
-                if is_first_refusal {
-                    pace.slow_down();
-                }
+            let requested_wait = throttling.requested_wait;
+            let is_repeated = if let Some(patience) = self.patience {
+                let pace = self.throttles().start_pace(&bucket, paced_scope, Tempo::PERSON);
+                pause_for_person(&pace, patience, request, sent, requested_wait)
+            } else if request.is_list() || pace.is_some() {
+                let pace = self.throttles().start_pace(&bucket, paced_scope, Tempo::OPERATOR);
+                pause_for_operator(&pace, &mut waited, sent, requested_wait)
+            } else {
+                false
+            };
 
-                // Unless the host names a delay, each one is twice as long as the one before. A
-                // named delay is at least a second, so the retries always come to an end.
-                let delay = throttling.requested_wait.unwrap_or(waited + FIRST_GAP);
-                waited += delay;
-                if waited <= MAX_RETRY_WAIT {
-                    pace.pause_for(delay);
-                    continue;
-                }
+            // A pace stops only its own requests, but a delay that the host names stops others too.
+            let until = after(now, requested_wait.unwrap_or(DEFAULT_RETRY_AFTER));
+            if !is_repeated || (self.patience.is_some() && requested_wait.is_some()) {
+                let scope = throttling.scope_to_delay(scope);
+                self.throttles().record_delay(bucket.clone(), scope, until, now);
             }
-
-            let until = after(now, throttling.requested_wait.unwrap_or(DEFAULT_RETRY_AFTER));
-            self.throttles().record_delay(bucket, throttling.scope_to_delay(scope), until, now);
-            return Err(RegistryError::Throttled {
-                host,
-                kind,
-                until,
-                was_sent: true,
-                is_anonymous,
-            });
+            if !is_repeated {
+                return Err(throttled(until, true));
+            }
         }
     }
 
@@ -248,6 +256,51 @@ impl Registry {
             RegistryAuth::Anonymous => builder,
         }
     }
+}
+
+/// Pauses the host after a refusal, and returns whether to repeat the request. `waited` adds up the
+/// pauses of this request.
+fn pause_for_operator(
+    pace: &HostPace,
+    waited: &mut Duration,
+    sent: Instant,
+    requested_wait: Option<Duration>,
+) -> bool {
+    // The retries of one request widen the gap between requests only once.
+    if waited.is_zero() {
+        pace.slow_down(sent);
+    }
+
+    // Unless the host names a delay, each one is twice as long as the one before. A named delay is
+    // at least a second, so the retries always come to an end.
+    let delay = requested_wait.unwrap_or(*waited + Tempo::OPERATOR.first_gap);
+    *waited += delay;
+    if *waited > MAX_RETRY_WAIT {
+        return false;
+    }
+    pace.pause_for(delay);
+    true
+}
+
+/// Like [`pause_for_operator`], while a person waits.
+fn pause_for_person(
+    pace: &HostPace,
+    patience: Patience,
+    request: &RegistryRequest<'_>,
+    sent: Instant,
+    requested_wait: Option<Duration>,
+) -> bool {
+    pace.slow_down(sent);
+    let is_login = request.kind == RequestKind::Token && !request.access.is_anonymous();
+    let refusal = Refusal { requested_wait, is_login, since: pace.refusing_since() };
+
+    let Some(pause) = patience.pause_after(refusal) else {
+        // The requests that wait for their turn need not wait any longer to fail.
+        pace.end();
+        return false;
+    };
+    pace.pause_for(pause);
+    true
 }
 
 fn transport_error(host: &str, kind: RequestKind, error: reqwest::Error) -> RegistryError {

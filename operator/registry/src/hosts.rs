@@ -8,9 +8,9 @@ use reqwest::Url;
 
 use super::{
     RequestKind,
-    address::{is_public, parse_address},
+    address::{is_link_local, is_public, parse_address},
 };
-use crate::support::credential_file;
+use crate::support::{credential_file, egress::Proxy};
 
 /// How much of an invalid text an error quotes.
 const MAX_QUOTED: usize = 100;
@@ -93,7 +93,7 @@ impl FromStr for AllowedHost {
 pub enum HostRefusal {
     /// The address is not on the public internet.
     #[error("{host} is at an address that is loopback, link-local, private or reserved")]
-    PrivateAddress { host: String },
+    PrivateAddress { host: String, is_link_local: bool },
     /// The host is allowed only on other ports.
     #[error("{host} is allowed, but not on port {port}")]
     OtherPort { host: String, port: u16 },
@@ -112,6 +112,21 @@ pub enum HostRefusal {
 }
 
 impl HostRefusal {
+    fn private_address(host: String, address: IpAddr) -> Self {
+        Self::PrivateAddress { host, is_link_local: is_link_local(address) }
+    }
+
+    /// Whether the host is known to have a link-local address, such as a cloud's metadata server.
+    pub fn is_link_local(&self) -> bool {
+        match self {
+            Self::PrivateAddress { is_link_local, .. } => *is_link_local,
+            Self::OtherPort { host, .. } | Self::NoTls { host } => {
+                parse_address(host).is_some_and(is_link_local)
+            }
+            Self::NotListed { .. } | Self::Notifications { .. } | Self::InvalidUrl => false,
+        }
+    }
+
     /// Finds the refusal among the causes of a failed request, if the resolver refused an address.
     pub fn find_in(error: &reqwest::Error) -> Option<&Self> {
         iter::successors(error.source(), |&cause| cause.source())
@@ -129,6 +144,8 @@ pub struct HostPolicy {
     webhook_files: Vec<PathBuf>,
     /// The hosts that the administrator has named as registries.
     registries: Vec<AllowedHost>,
+    /// The names that count as private without a lookup, together with their subdomains.
+    private_names: Vec<String>,
 }
 
 impl HostPolicy {
@@ -141,6 +158,14 @@ impl HostPolicy {
     #[must_use]
     pub fn closed(self, registries: Vec<AllowedHost>) -> Self {
         Self { closed_to: Some(registries), ..self }
+    }
+
+    /// Leaves it to a person's own proxy where a name leads. `localhost` is still private, and so
+    /// are the proxy's own names, whose addresses the resolver does not check.
+    #[must_use]
+    pub fn trusting(self, proxy: &Proxy) -> Self {
+        let names = proxy.hosts.iter().map(|host| canonical(host));
+        Self { private_names: names.chain(["localhost".to_owned()]).collect(), ..self }
     }
 
     /// Forbids the listed hosts that receive notifications, unless they are among `registries`. A
@@ -197,15 +222,15 @@ impl HostPolicy {
         }
         let Endpoint { host, port } = Endpoint::from_url(url).ok_or(HostRefusal::InvalidUrl)?;
 
-        let listed = self.allowed.iter().find(|allowed| allowed.is_endpoint(&host, port));
+        let mut listed = self.allowed.iter().filter(|allowed| allowed.is_endpoint(&host, port));
         match url.scheme() {
             "https" => {}
-            "http" if listed.is_some_and(|allowed| allowed.allows_http) => {}
+            "http" if listed.clone().any(|allowed| allowed.allows_http) => {}
             "http" => return Err(HostRefusal::NoTls { host }),
             _ => return Err(HostRefusal::InvalidUrl),
         }
 
-        if listed.is_some() {
+        if listed.next().is_some() {
             return Ok(());
         }
         if self.lists_host(&host) {
@@ -214,9 +239,18 @@ impl HostPolicy {
             return Err(HostRefusal::OtherPort { host, port });
         }
         match parse_address(&host) {
-            Some(address) if !is_public(address) => Err(HostRefusal::PrivateAddress { host }),
+            Some(address) if !is_public(address) => {
+                Err(HostRefusal::private_address(host, address))
+            }
+            None if self.is_private_name(&host) => {
+                Err(HostRefusal::PrivateAddress { host, is_link_local: false })
+            }
             _ => Ok(()),
         }
+    }
+
+    fn is_private_name(&self, host: &str) -> bool {
+        self.private_names.iter().any(|name| host == name || host.ends_with(&format!(".{name}")))
     }
 
     /// Checks whether Belay may connect to an address that `host` resolved to.
@@ -225,7 +259,7 @@ impl HostPolicy {
         if is_public(address) || self.lists_host(&host) {
             return Ok(());
         }
-        Err(HostRefusal::PrivateAddress { host })
+        Err(HostRefusal::private_address(host, address))
     }
 
     /// Whether this exact host and port are listed, which permits fetching tokens there.
@@ -270,6 +304,14 @@ pub(super) fn host_name(url: &Url) -> String {
 pub(super) fn have_same_owner(left: &Url, right: &Url) -> bool {
     match (Endpoint::from_url(left), Endpoint::from_url(right)) {
         (Some(left), Some(right)) => hosts_have_same_owner(&left.host, &right.host),
+        _ => false,
+    }
+}
+
+/// Whether `host` is the registry's, or shares its registrable domain. Both are `HOST[:PORT]`.
+pub fn belongs_to_registry(host: &str, registry: &str) -> bool {
+    match (AllowedHost::parse(host), AllowedHost::parse(registry)) {
+        (Some(host), Some(registry)) => hosts_have_same_owner(&host.host, &registry.host),
         _ => false,
     }
 }
@@ -346,6 +388,7 @@ mod tests {
     #[case::named_not_plain("http://registry.corp:443/", &["registry.corp:443"], "plain")]
     #[case::named_plain("http://registry.corp:5000/", &["http://registry.corp:5000"], "")]
     #[case::named_plain_port("http://registry.corp/", &["http://registry.corp"], "")]
+    #[case::named_both_ways("http://r.corp:5000/", &["r.corp:5000", "http://r.corp:5000"], "")]
     #[case::plain_other_port("http://registry.corp:81/", &["http://registry.corp"], "plain")]
     #[case::other_name("https://auth.corp/", &["registry.corp"], "")]
     fn a_url_is_allowed_or_refused_with_a_reason(
@@ -363,6 +406,24 @@ mod tests {
             Err(HostRefusal::InvalidUrl) => "form",
         };
         assert_eq!(word, expected);
+    }
+
+    #[rstest]
+    #[case("https://ghcr.io/", true)]
+    #[case("https://harbor.corp/", true)]
+    #[case("http://ghcr.io/", false)]
+    #[case("https://10.0.0.1/", false)]
+    #[case("https://169.254.10.1/", false)]
+    #[case("https://localhost:5000/", false)]
+    #[case("https://registry.localhost/", false)]
+    #[case("https://proxy.corp:5000/", false)]
+    fn behind_a_trusted_proxy_only_what_is_visibly_private_is_refused(
+        #[case] url: Url,
+        #[case] is_allowed: bool,
+    ) {
+        let proxy = Proxy::new(&"http://proxy.corp:3128".parse().unwrap(), &[], None);
+        let policy = HostPolicy::default().trusting(&proxy);
+        assert_eq!(policy.check_registry_request(&url, RequestKind::Tags).is_ok(), is_allowed);
     }
 
     #[rstest]

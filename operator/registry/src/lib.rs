@@ -29,9 +29,11 @@ mod hosts;
 mod identity;
 mod image;
 mod keyring;
+mod login_check;
 mod manifest;
 mod pace;
 mod paging;
+mod patience;
 mod pull_secret;
 mod realm;
 mod reply;
@@ -50,11 +52,12 @@ pub use self::{
     credential_order::{CredentialResult, WorkloadCredentials},
     error::{OperatorCredentialError, RegistryError, RequestKind, ResponseProblem},
     head::{ImageCheck, ImagePresence},
-    hosts::{AllowedHost, HostPolicy, HostRefusal, InvalidHost},
+    hosts::{AllowedHost, HostPolicy, HostRefusal, InvalidHost, belongs_to_registry},
     identity::{Cloud, CloudIdentity},
     image::{Image, InvalidImage, Platform},
     keyring::Keyring,
     manifest::IndexMember,
+    patience::Patience,
     pull_secret::{PullSecret, SecretProblem, UnreadableSecret},
     resolver::{DnsLookup, checked_client_builder},
     support::clock::Clock,

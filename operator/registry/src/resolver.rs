@@ -14,7 +14,7 @@ use reqwest::{
 };
 use rustls::pki_types::CertificateDer;
 
-use super::HostPolicy;
+use super::{HostPolicy, address::is_link_local};
 use crate::support::egress::{self, Proxy};
 
 type AddressesFuture = BoxFuture<'static, io::Result<Vec<IpAddr>>>;
@@ -60,15 +60,16 @@ pub fn checked_client_builder(
         builder = builder.no_proxy();
     }
 
-    let resolver = CheckedResolver { hosts, proxy: proxy.map(|proxy| proxy.host.clone()), lookup };
+    let proxies = proxy.map(|proxy| proxy.hosts.clone()).unwrap_or_default();
+    let resolver = CheckedResolver { hosts, proxies, lookup };
     Ok(builder.user_agent(egress::USER_AGENT).dns_resolver(Arc::new(resolver)))
 }
 
 /// A resolver that fails if the host policy forbids an address.
 struct CheckedResolver {
     hosts: Arc<HostPolicy>,
-    /// The proxy's host name, which may resolve to any address.
-    proxy: Option<String>,
+    /// The proxies' host names, which may resolve to any address.
+    proxies: Vec<String>,
     lookup: DnsLookup,
 }
 
@@ -76,10 +77,14 @@ impl Resolve for CheckedResolver {
     fn resolve(&self, name: Name) -> Resolving {
         let hosts = self.hosts.clone();
         let resolved = (self.lookup.0)(name.as_str().to_owned());
-        let is_proxy = self.proxy.as_deref() == Some(name.as_str());
+        let is_proxy = self.proxies.iter().any(|proxy| proxy == name.as_str());
         Box::pin(async move {
+            let mut resolved = resolved.await?;
+            // The refusal must tell of a link-local address, even if the name has others too.
+            resolved.sort_by_key(|address| !is_link_local(*address));
+
             let mut addresses = Vec::new();
-            for address in resolved.await? {
+            for address in resolved {
                 // One forbidden address fails the lookup, because the connector may pick any of
                 // them.
                 if !is_proxy {

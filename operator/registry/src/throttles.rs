@@ -1,13 +1,13 @@
 //! Remembers which hosts have throttled Belay, and until when.
 //!
 //! A *delay* stops the requests to a host until a given time. A *pace* only spaces them out, after
-//! the host has refused a page of tags.
+//! the host has refused one.
 
 use std::{collections::HashMap, sync::Arc};
 
 use jiff::Timestamp;
 
-use super::pace::HostPace;
+use super::pace::{HostPace, Tempo};
 
 /// The requests that share a rate limit. A host counts them for each account, or for each IP
 /// address if they are anonymous.
@@ -36,7 +36,7 @@ const MAX_ENTRIES: usize = 10_000;
 pub(super) struct Throttles {
     /// When each delay ends, which is within a day.
     delays: HashMap<(Bucket, DelayScope), Timestamp>,
-    paces: HashMap<Bucket, Arc<HostPace>>,
+    paces: HashMap<(Bucket, DelayScope), Arc<HostPace>>,
 }
 
 impl Throttles {
@@ -69,16 +69,22 @@ impl Throttles {
         }
     }
 
-    /// Returns the pace of a host that has recently refused a page.
-    pub(super) fn pace(&self, bucket: &Bucket) -> Option<Arc<HostPace>> {
-        self.paces.get(bucket).filter(|pace| !pace.is_over()).cloned()
+    /// Returns the pace of a host that has recently refused a request.
+    pub(super) fn pace(&self, bucket: &Bucket, scope: DelayScope) -> Option<Arc<HostPace>> {
+        self.paces.get(&(bucket.clone(), scope)).filter(|pace| !pace.is_over()).cloned()
     }
 
     /// Returns the pace of a host that has just refused a request, and creates it if necessary.
-    pub(super) fn start_pace(&mut self, bucket: &Bucket) -> Arc<HostPace> {
+    pub(super) fn start_pace(
+        &mut self,
+        bucket: &Bucket,
+        scope: DelayScope,
+        tempo: Tempo,
+    ) -> Arc<HostPace> {
         if self.paces.len() >= MAX_ENTRIES {
             self.paces.clear();
         }
-        self.paces.entry(bucket.clone()).or_insert_with(|| Arc::new(HostPace::new())).clone()
+        let pace = self.paces.entry((bucket.clone(), scope));
+        pace.or_insert_with(|| Arc::new(HostPace::new(tempo))).clone()
     }
 }

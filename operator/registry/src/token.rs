@@ -36,7 +36,13 @@ impl Registry {
             (Challenge::Bearer(challenge), _) => {
                 self.fetch_token(&reply.url, &challenge, image, credential).await?
             }
-            (Challenge::Basic, Some(credential)) => credential.basic_auth(),
+            (Challenge::Basic, Some(credential)) => {
+                let mut root = reply.url.clone();
+                root.set_path("/v2/");
+                root.set_query(None);
+                self.check_login(&root, image, credential).await?;
+                credential.basic_auth()
+            }
             (Challenge::Basic, None) | (Challenge::Unsupported, _) => {
                 return Err(reply.into_error());
             }
@@ -71,6 +77,9 @@ impl Registry {
 
         if let Some(service) = &challenge.service {
             url.query_pairs_mut().append_pair("service", service);
+        }
+        if let Some(credential) = credential {
+            self.check_login(&url, image, credential).await?;
         }
         // A redirect may have changed the repository's name.
         let repository = repository_in(registry).unwrap_or(image.repository());

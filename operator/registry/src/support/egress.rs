@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use belay_connect::{CertificateVerifier, matches_no_proxy};
+use belay_connect::{CertificateVerifier, Environment, matches_no_proxy};
 use reqwest::{ClientBuilder, Url};
 use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
 use rustls_platform_verifier::Verifier;
@@ -38,7 +38,8 @@ impl<'a> ProxyLogin<'a> {
 /// An HTTP proxy.
 #[derive(Clone)]
 pub struct Proxy {
-    pub host: String,
+    /// Its host name. There are two if plain HTTP has a proxy of its own.
+    pub hosts: Vec<String>,
     inner: reqwest::Proxy,
 }
 
@@ -49,22 +50,67 @@ impl Proxy {
         let proxy = url.clone();
         let direct = direct.join(",");
         let mut inner = reqwest::Proxy::custom(move |destination| {
-            let is_direct =
-                destination.as_str().parse().is_ok_and(|uri| matches_no_proxy(&uri, &direct));
-            if is_direct { None } else { Some(proxy.clone()) }
+            if is_direct(destination, &direct) { None } else { Some(proxy.clone()) }
         });
         if let Some(ProxyLogin { user, password }) = login {
             inner = inner.basic_auth(user, password);
         }
 
-        Self { host: url.host_str().unwrap_or_default().to_owned(), inner }
+        Self { hosts: vec![url.host_str().unwrap_or_default().to_owned()], inner }
     }
+
+    /// Reads a person's proxy from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. As in Go, this
+    /// machine is always reached directly. A login is a part of the URL.
+    ///
+    /// # Errors
+    /// A variable is not a URL.
+    pub fn from_environment(environment: &Environment) -> Result<Option<Self>, InvalidProxy> {
+        let variable = |name: &str| {
+            let spellings = [name.to_owned(), name.to_lowercase()];
+            spellings.iter().filter_map(|name| environment.get(name)).find(|text| !text.is_empty())
+        };
+        let read_url = |name: &'static str| {
+            let Some(address) = variable(name) else { return Ok(None) };
+            let scheme = if address.contains("://") { "" } else { "http://" };
+            let url = format!("{scheme}{address}").parse::<Url>();
+            url.map(Some).map_err(|error| InvalidProxy { name, why: error.to_string() })
+        };
+
+        let for_https = read_url("HTTPS_PROXY")?;
+        let for_http = read_url("HTTP_PROXY")?.or(for_https.clone());
+        let urls = for_https.iter().chain(&for_http);
+        let mut hosts: Vec<_> = urls.filter_map(Url::host_str).map(str::to_owned).collect();
+        hosts.dedup();
+        if hosts.is_empty() {
+            return Ok(None);
+        }
+
+        let listed = variable("NO_PROXY").map_or("", String::as_str);
+        let direct = format!("{listed},localhost,127.0.0.0/8,::1");
+        let inner = reqwest::Proxy::custom(move |destination| {
+            let proxy = if destination.scheme() == "http" { &for_http } else { &for_https };
+            if is_direct(destination, &direct) { None } else { proxy.clone() }
+        });
+        Ok(Some(Self { hosts, inner }))
+    }
+}
+
+fn is_direct(destination: &Url, no_proxy: &str) -> bool {
+    destination.as_str().parse().is_ok_and(|uri| matches_no_proxy(&uri, no_proxy))
+}
+
+/// It does not quote the variable, which may hold a password.
+#[derive(Debug, thiserror::Error)]
+#[error("read {name}: {why}")]
+pub struct InvalidProxy {
+    name: &'static str,
+    why: String,
 }
 
 /// Shows only the host, because the proxy's login must never reach a log.
 impl fmt::Debug for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.host)
+        f.write_str(&self.hosts.join(" and "))
     }
 }
 
@@ -94,15 +140,13 @@ pub fn builder(
 fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let chain_verifier = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
+    let verifier = CertificateVerifier::beside_system(ca.to_vec(), Arc::new(chain_verifier));
 
     // rustls calls every custom verifier dangerous. This one still checks every certificate.
     let mut tls = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(CertificateVerifier::new(
-            ca.to_vec(),
-            Arc::new(chain_verifier),
-        )))
+        .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
     tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
     Ok(tls)

@@ -7,6 +7,7 @@
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
 pub mod build;
+mod client_certificate;
 mod credentials;
 pub mod dialect;
 mod endpoint;
@@ -34,9 +35,10 @@ pub use self::{
     name_lookup::use_built_in_name_lookup,
     no_proxy::matches_no_proxy,
     overrides::Overrides,
+    plugin::find_by_pathext,
     proxy::{Proxy, ProxyError},
     transport::{Transport, TransportOptions, build_transport},
-    trust::CertificateVerifier,
+    trust::{CertificateVerifier, is_unknown_authority},
 };
 
 /// Environment variables by name.

@@ -41,8 +41,10 @@ struct Credential {
 enum PluginError {
     #[error("the credential plugin has no command")]
     NoCommand,
-    #[error("the credential plugin cannot be started: {0}")]
-    Start(io::Error),
+    #[error("the credential plugin {program} is not installed; {hint}")]
+    Missing { program: String, hint: String },
+    #[error("the credential plugin {program} cannot be started: {cause}")]
+    Start { program: String, cause: io::Error },
     #[error("the credential plugin failed ({status}): {stderr}")]
     Failed { status: ExitStatus, stderr: String },
     #[error("the credential plugin printed no ExecCredential with a status")]
@@ -71,7 +73,7 @@ pub(crate) fn log_in(exec: &ExecConfig, login: &mut AuthInfo) -> Result<PluginLo
 }
 
 fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
-    let output = build_command(exec)?.output().map_err(PluginError::Start)?;
+    let output = build_command(exec)?.output().map_err(|cause| start_error(exec, cause))?;
     if !output.status.success() {
         let stderr = one_line(String::from_utf8_lossy(&output.stderr).trim());
         return Err(PluginError::Failed { status: output.status, stderr });
@@ -86,6 +88,16 @@ fn run(exec: &ExecConfig) -> Result<Credential, PluginError> {
         }
         _ => Err(PluginError::NoCredential),
     }
+}
+
+fn start_error(exec: &ExecConfig, cause: io::Error) -> PluginError {
+    let program = one_line(exec.command.as_deref().unwrap_or_default());
+    if cause.kind() != io::ErrorKind::NotFound {
+        return PluginError::Start { program, cause };
+    }
+
+    let hint = nonempty(exec.install_hint.as_ref()).unwrap_or("install it, or add it to PATH");
+    PluginError::Missing { program, hint: one_line(hint.trim()) }
 }
 
 fn build_command(exec: &ExecConfig) -> Result<Command, PluginError> {
@@ -111,7 +123,7 @@ fn build_command(exec: &ExecConfig) -> Result<Command, PluginError> {
 }
 
 /// Finds a program as Go does on Windows. Rust only tries `.exe`, and would miss `aws.cmd`.
-fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> {
+pub fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> {
     let mut names = Vec::new();
     if Path::new(program).extension().is_some() {
         names.push(program.to_owned());
@@ -161,6 +173,17 @@ mod tests {
 
         let file = find_by_pathext(&program.replace("TOP", top.to_str().unwrap()), &environment);
         assert_eq!(file, expected.map(|file| top.join(file)));
+    }
+
+    #[rstest::rstest]
+    #[case(Value::Null, "install it, or add it to PATH")]
+    #[case(json!("Run:\ncloud install login\n"), "Run: cloud install login")]
+    fn a_missing_plugin_is_named_with_its_hint(#[case] hint: Value, #[case] expected: &str) {
+        let exec = json!({ "command": "no-such-login", "installHint": hint });
+        let error = run(&ExecConfig::deserialize(exec).unwrap()).err().unwrap();
+
+        let expected = format!("the credential plugin no-such-login is not installed; {expected}");
+        assert_eq!(error.to_string(), expected);
     }
 
     #[rstest::rstest]

@@ -22,7 +22,8 @@ use rustls::{ClientConfig, pki_types::ServerName};
 use tower::{BoxError, ServiceBuilder, util::BoxCloneService};
 
 use crate::{
-    CertificateVerifier, Proxy, credentials,
+    CertificateVerifier, Proxy, ProxyError, client_certificate, credentials, error_chain,
+    is_unknown_authority,
     renewal::{self, Session},
     retry::Retries,
     route::Route,
@@ -98,9 +99,23 @@ fn log_in(
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
         .retry(Retries::within(retry_for))
-        .map_err(BoxError::from)
+        .map_err(explain_unknown_authority)
         .service(client);
     Ok(Session { transport: BoxCloneService::new(service), login })
+}
+
+/// Adds the next step to the error for a certificate that no trusted authority has signed.
+fn explain_unknown_authority(error: hyper_util::client::legacy::Error) -> BoxError {
+    if !is_unknown_authority(&error) || ProxyError::find_in(&error).is_some() {
+        return error.into();
+    }
+
+    let text = error_chain(&error);
+    format!(
+        "{text}; an unknown authority has signed the server's certificate, so get a new \
+         kubeconfig, or correct its certificate-authority"
+    )
+    .into()
 }
 
 /// Stacks the layers of a connection: TCP, the proxy, TLS and the timeouts.
@@ -109,7 +124,7 @@ fn build_connector(
     proxy: Option<Proxy>,
     uses_http2: bool,
 ) -> Result<TimeoutConnector<HttpsConnector<Route>>, BoxError> {
-    let mut tls = config.rustls_client_config()?;
+    let mut tls = client_certificate::tls_config(config)?;
     if let Some(verifier) = CertificateVerifier::from_config(config)? {
         // rustls calls every custom verifier dangerous. This one still checks every certificate.
         tls.dangerous().set_certificate_verifier(Arc::new(verifier));

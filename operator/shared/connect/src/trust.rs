@@ -17,24 +17,34 @@ use rustls::{
 };
 use tower::BoxError;
 
+use crate::error_chain;
+
 /// Accepts a server that presents one of the configured certificates, if the name and dates are
 /// valid. Any other certificate must have a valid chain to a root.
 #[derive(Debug)]
 pub struct CertificateVerifier {
     certificates: Vec<CertificateDer<'static>>,
     chain_verifier: Arc<dyn ServerCertVerifier>,
+    /// Verifies the chains that `chain_verifier` rejects.
+    system: Option<Arc<dyn ServerCertVerifier>>,
     /// The CA file. It is read on each handshake, because the kubelet replaces it when the CA
     /// rotates.
     file: Option<PathBuf>,
 }
 
 impl CertificateVerifier {
-    /// Creates a verifier. `chain_verifier` should include `certificates` among its roots.
-    pub fn new(
+    /// Trusts `certificates`, and whatever the system's verifier trusts. That verifier is asked
+    /// last, because Apple's refuses a certificate that lasts for more than 825 days, even from an
+    /// authority that the user has named.
+    pub fn beside_system(
         certificates: Vec<CertificateDer<'static>>,
-        chain_verifier: Arc<dyn ServerCertVerifier>,
+        system: Arc<dyn ServerCertVerifier>,
     ) -> Self {
-        Self { certificates, chain_verifier, file: None }
+        match Self::from_certificates(certificates.clone()) {
+            Ok(own) => Self { system: Some(system), ..own },
+            // There are no certificates, or one of them cannot be a root.
+            Err(_) => Self { certificates, chain_verifier: system, system: None, file: None },
+        }
     }
 
     /// Trusts the configuration's CA. Returns `None` if it has none, or skips verification.
@@ -57,7 +67,7 @@ impl CertificateVerifier {
         }
 
         let chain_verifier = WebPkiServerVerifier::builder(roots.into()).build()?;
-        Ok(Self::new(certificates, chain_verifier))
+        Ok(Self { certificates, chain_verifier, system: None, file: None })
     }
 
     /// Reads the CA file again. Returns `None` if there is none, or if it is unusable right now.
@@ -66,6 +76,16 @@ impl CertificateVerifier {
         let certificates = sections.collect::<Result<_, _>>().ok()?;
         Self::from_certificates(certificates).ok()
     }
+}
+
+/// Whether a connection has failed because no trusted authority has signed the server's
+/// certificate. An I/O error hides the type of the TLS error in it, so only the text can tell.
+pub fn is_unknown_authority(error: &dyn std::error::Error) -> bool {
+    // The others are for an authority of the same name, a self-signed certificate, and macOS.
+    const SIGNS: [&str; 4] = ["UnknownIssuer", "BadSignature", "CaUsedAsEndEntity", "not trusted"];
+
+    let text = error_chain(error);
+    SIGNS.iter().any(|sign| text.contains(sign))
 }
 
 /// Checks everything but the issuer. webpki checks the dates before it raises either of the errors
@@ -100,9 +120,16 @@ impl ServerCertVerifier for CertificateVerifier {
         let Self { certificates, chain_verifier, .. } = reloaded.as_ref().unwrap_or(self);
 
         if certificates.iter().any(|certificate| certificate == presented) {
-            verify_name_and_dates(presented, name, now).map(|()| ServerCertVerified::assertion())
-        } else {
-            chain_verifier.verify_server_cert(presented, intermediates, name, ocsp, now)
+            return verify_name_and_dates(presented, name, now)
+                .map(|()| ServerCertVerified::assertion());
+        }
+
+        let result = chain_verifier.verify_server_cert(presented, intermediates, name, ocsp, now);
+        match &self.system {
+            Some(system) if result.is_err() => {
+                system.verify_server_cert(presented, intermediates, name, ocsp, now)
+            }
+            _ => result,
         }
     }
 
@@ -178,6 +205,27 @@ mod tests {
         let result = verdict(&trust, &configured, name, year);
         assert!(result.contains(expected), "{result}");
         assert!(verdict(&trust, &stranger, name, year).starts_with("Err("));
+    }
+
+    #[test]
+    fn a_named_authority_is_trusted_even_if_the_system_refuses_its_certificates() {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "authority");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let key = KeyPair::generate().unwrap();
+        let authority = params.self_signed(&key).unwrap();
+        let issuer = rcgen::Issuer::new(params, key);
+        let server = CertificateParams::new([NAME.to_owned()]).unwrap();
+        let issued = server.signed_by(&KeyPair::generate().unwrap(), &issuer).unwrap();
+        let public = self_signed(false);
+        let system = CertificateVerifier::from_certificates(vec![public.der().clone()]).unwrap();
+
+        let trust =
+            CertificateVerifier::beside_system(vec![authority.der().clone()], Arc::new(system));
+
+        let trusted = [&issued, &public, &self_signed(false)]
+            .map(|certificate| verdict(&trust, certificate, NAME, 2025).starts_with("Ok"));
+        assert_eq!(trusted, [true, true, false]);
     }
 
     #[test]

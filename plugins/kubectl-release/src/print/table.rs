@@ -79,10 +79,7 @@ impl Table {
         }
 
         for step in self.shrink_steps {
-            let total: usize =
-                widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum();
-            // No gap follows the last column.
-            let excess = total.saturating_sub(self.max_width + GAP);
+            let excess = total_width(&widths).saturating_sub(self.max_width);
             if excess == 0 {
                 break;
             }
@@ -98,6 +95,11 @@ impl Table {
             };
         }
         widths
+    }
+
+    /// The width of the whole table.
+    pub fn width(&self, style: Style) -> usize {
+        total_width(&self.widths(style))
     }
 
     pub fn lines(&self, style: Style) -> Vec<Line> {
@@ -138,15 +140,22 @@ impl Table {
 
     /// Returns the width that the column may be cut to, or `None` if it is never cut.
     fn min_width(&self, column: &str) -> Option<usize> {
-        self.shrink_steps.iter().find_map(|step| match *step {
+        let widths = self.shrink_steps.iter().filter_map(|step| match *step {
             Shrink::Cut(name, min_width) if name == column => Some(min_width),
             _ => None,
-        })
+        });
+        widths.min()
     }
 
     pub fn print(&self, out: &mut Console) -> io::Result<()> {
         out.print_lines(self.lines(out.style))
     }
+}
+
+fn total_width(widths: &[usize]) -> usize {
+    let total: usize = widths.iter().filter(|width| **width > 0).map(|width| width + GAP).sum();
+    // No gap follows the last column.
+    total.saturating_sub(GAP)
 }
 
 #[cfg(test)]

@@ -5,12 +5,21 @@ use std::collections::BTreeSet;
 use belay_api::AnnotationPrefix;
 use belay_engine::{judge::pulled_digest, slim::Pod, workload::WorkloadKind};
 use futures::{StreamExt as _, stream};
-use kube::api::ListParams;
+use k8s_openapi::api::core::v1 as core;
+use kube::{ResourceExt as _, api::ListParams};
 
-use super::api::workload_resource;
-use crate::{Error, ErrorClass, connect::Cluster, facts::outdated::ImageUse};
+use super::{
+    api::{api_resource, workload_resource},
+    registries::Deadline,
+};
+use crate::{
+    Error, ErrorClass,
+    connect::Cluster,
+    facts::outdated::{CheckedWorkloads, ImageUse},
+};
 
 const CONCURRENT_LISTS: usize = 8;
+const PAGE_SIZE: u32 = 500;
 
 impl Cluster {
     /// Lists the images of all kinds of workloads. It also returns the error for each kind that the
@@ -44,21 +53,49 @@ impl Cluster {
         Ok((uses, refusals))
     }
 
+    /// Lists the pods that belong to none of the workloads, as `NAMESPACE/NAME`.
+    pub async fn list_unchecked_pods(
+        &self,
+        namespace: Option<&str>,
+        selector: Option<&str>,
+        uses: &[ImageUse],
+    ) -> Result<Vec<String>, Error> {
+        let workloads = CheckedWorkloads::new(uses);
+        let api = self.api(&api_resource::<core::Pod>(), namespace);
+        let mut params = ListParams::default()
+            .limit(PAGE_SIZE)
+            .fields("status.phase!=Succeeded,status.phase!=Failed");
+        params.label_selector = selector.map(str::to_owned);
+
+        let mut names = Vec::new();
+        loop {
+            let page = self.request("list pods", api.list_metadata(&params)).await?;
+            for pod in page.items.iter().filter(|pod| !workloads.has_pod(&pod.metadata)) {
+                names.push(format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any()));
+            }
+            match page.metadata.continue_ {
+                Some(token) if !token.is_empty() => params = params.continue_token(&token),
+                _ => return Ok(names),
+            }
+        }
+    }
+
     /// Fills in the digests of the images with a tag such as `latest`.
-    pub async fn add_pod_digests(&self, uses: &mut [ImageUse]) {
+    pub async fn add_pod_digests(&self, uses: &mut [ImageUse], deadline: Deadline) {
         let reads: Vec<_> = uses
             .iter_mut()
             .map(async |used| {
-                used.pod_digests =
-                    self.read_pod_digests(used).await.map_err(|error| error.message.clone());
+                used.pod_digests = match deadline.limit(self.read_pod_digests(used)).await {
+                    Ok(digests) => digests.map_err(|error| error.message.clone()),
+                    Err(time_is_up) => Err(time_is_up.to_string()),
+                };
             })
             .collect();
         stream::iter(reads).buffer_unordered(CONCURRENT_LISTS).collect::<()>().await;
     }
 
     async fn read_pod_digests(&self, used: &ImageUse) -> Result<BTreeSet<String>, Error> {
-        let Some(question) = used.question.as_ref().filter(|question| question.is_fixed_tag())
-        else {
+        let Some(question) = used.question.as_ref().filter(|question| question.may_move()) else {
             return Ok(BTreeSet::new());
         };
         if let Some(pinned) = question.image.digest() {

@@ -57,3 +57,10 @@ async fn outdated_works_without_belay_and_says_what_it_cannot_know() -> Result<(
     let bed = Bed::with_private_images_of("logins-4", private.cluster).await?;
     play(&bed, "logins", Major::Four).await
 }
+
+#[tokio::test]
+async fn the_steps_that_outdated_prints_lead_to_updates() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::with_private_images_of("first-steps-4", private.cluster).await?;
+    play(&bed, "first-steps", Major::Four).await
+}

@@ -22,6 +22,7 @@ mod list;
 mod liveness;
 mod mockups;
 mod needs_krew;
+mod outdated;
 mod owners;
 mod present;
 mod proxies;

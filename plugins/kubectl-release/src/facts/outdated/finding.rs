@@ -22,18 +22,54 @@ pub enum Status {
 pub struct Finding {
     pub status: Status,
     pub newest_in_major: Option<String>,
+    /// The highest tag that Belay would deploy.
     pub newest: Option<String>,
+    /// A still newer release that Belay would not deploy, because its tag has another form.
+    pub newer_in_other_form: Option<String>,
+    /// Whether the running tag points to another image than the pods run.
+    pub has_moved: bool,
     /// Explains the status, where the versions do not.
     pub message: Option<String>,
+    /// Whether the message is about the registry, and not about this image.
+    pub is_registry_failure: bool,
+    pub doubts: Doubts,
+}
+
+/// The checks that are missing from an answer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Doubts {
+    /// The newer tag may name an older image.
+    pub is_date_unchecked: bool,
+    /// The running tag may point to a newer image.
+    pub is_digest_unchecked: bool,
 }
 
 impl Finding {
     fn new(status: Status, message: impl Into<String>) -> Self {
-        Self { status, newest_in_major: None, newest: None, message: Some(message.into()) }
+        Self {
+            status,
+            newest_in_major: None,
+            newest: None,
+            newer_in_other_form: None,
+            has_moved: false,
+            message: Some(message.into()),
+            is_registry_failure: false,
+            doubts: Doubts::default(),
+        }
+    }
+
+    fn registry_failure(why: &str) -> Self {
+        Self { is_registry_failure: true, ..Self::unknown(why) }
     }
 
     pub fn unknown(why: impl Into<String>) -> Self {
         Self::new(Status::Unknown, why)
+    }
+
+    fn with_status_of(self, digests: Self) -> Self {
+        let Self { status, has_moved, message, is_registry_failure, .. } = digests;
+        let message = if self.newer_in_other_form.is_some() { self.message } else { message };
+        Self { status, has_moved, message, is_registry_failure, ..self }
     }
 }
 
@@ -56,22 +92,37 @@ impl Question {
                 if versions.status > digests.status {
                     return versions;
                 }
-                Finding { newest: versions.newest, ..digests }
+                versions.with_status_of(digests)
+            }
+            TagKind::Minor { .. } => {
+                let mut versions = self.compare_versions(facts, now);
+                let digests = self.compare_digests(facts, pod_digests);
+                if digests.has_moved {
+                    return versions.with_status_of(digests);
+                }
+                // Many such tags never move, so the versions count even without the digests.
+                versions.doubts.is_digest_unchecked =
+                    versions.status == Status::UpToDate && digests.status == Status::Unknown;
+                versions
             }
         }
     }
 
-    fn compare_versions(&self, facts: &RepositoryFacts, now: Timestamp) -> Finding {
+    pub(super) fn compare_versions(&self, facts: &RepositoryFacts, now: Timestamp) -> Finding {
         let Some(in_all) =
             self.in_all.as_ref().and_then(|settings| self.select(settings, facts, now))
         else {
-            let why = facts.list_failure.as_deref().unwrap_or("its settings for Belay are invalid");
-            return Finding::unknown(why);
+            return match &facts.list_failure {
+                Some(why) => Finding::registry_failure(why),
+                None => Finding::unknown("its settings for Belay are invalid"),
+            };
         };
         let in_major =
             self.in_major.as_ref().and_then(|settings| self.select(settings, facts, now));
 
+        let newer_in_other_form = in_all.newer_in_other_form.clone();
         let status = match (in_all.chosen(), &in_all.obstacle) {
+            _ if newer_in_other_form.is_some() => Status::Outdated,
             (Some(_), _) => Status::Outdated,
             (None, None) => Status::UpToDate,
             (None, Some(Obstacle::NoNextTag(why) | Obstacle::ProbablyNoNextTag(why))) => {
@@ -84,11 +135,21 @@ impl Question {
         let newest = |selection: &Selection| {
             selection.chosen().map_or(self.tag(), |chosen| &chosen.image_tag).to_owned()
         };
+        let mut chosen = in_major.iter().chain([&in_all]).filter_map(Selection::chosen);
+        let is_date_unchecked =
+            chosen.any(|chosen| !self.is_date_checked(&chosen.image_tag, facts, now));
+        let message = newer_in_other_form
+            .as_ref()
+            .map(|tag| format!("{tag} is newer, but Belay would not deploy a tag of another form"));
         Finding {
             status,
             newest_in_major: in_major.as_ref().map(newest),
             newest: Some(newest(&in_all)),
-            message: None,
+            newer_in_other_form,
+            has_moved: false,
+            message,
+            is_registry_failure: false,
+            doubts: Doubts { is_date_unchecked, is_digest_unchecked: false },
         }
     }
 
@@ -99,7 +160,8 @@ impl Question {
     ) -> Finding {
         let (current, running) = match (facts.digests.get(self.tag()), pod_digests) {
             (Some(Ok(current)), Ok(running)) => (current, running),
-            (Some(Err(why)), _) | (_, Err(why)) => return Finding::unknown(why),
+            (Some(Err(why)), _) => return Finding::registry_failure(why),
+            (_, Err(why)) => return Finding::unknown(why),
             (None, _) => return Finding::unknown("the registry was not asked"),
         };
 
@@ -108,7 +170,8 @@ impl Question {
         } else if running.iter().all(|digest| current.contains(digest)) {
             Finding::new(Status::UpToDate, "the pods run what the tag points to")
         } else {
-            Finding::new(Status::Outdated, "the tag points to another image now")
+            let moved = Finding::new(Status::Outdated, "the tag points to another image now");
+            Finding { has_moved: true, ..moved }
         }
     }
 }

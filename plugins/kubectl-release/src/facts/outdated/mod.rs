@@ -1,16 +1,20 @@
 //! Works out which images are outdated, for a cluster in which Belay may not be installed.
 //!
 //! `usage` finds the images of a workload, `question` asks the operator's selection about one of
-//! them, and `finding` is the result.
+//! them, and `finding` is the result. `advice` chooses the settings to start with.
 
+mod advice;
 mod finding;
+mod pods;
 mod question;
 mod usage;
 
 pub use self::{
-    finding::{Finding, Status},
+    advice::Advice,
+    finding::{Doubts, Finding, Status},
+    pods::CheckedWorkloads,
     question::{ImageContent, Question, RepositoryFacts, TagDigests},
-    usage::{ImageUse, PullIdentity, Support},
+    usage::{ImageUse, PullIdentity, Setup, Support},
 };
 
 #[cfg(test)]

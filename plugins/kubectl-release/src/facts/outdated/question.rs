@@ -33,13 +33,20 @@ pub struct Question {
     /// The settings that follow the running major version, and those that follow every version.
     pub(super) in_major: Option<Box<TargetSettings>>,
     pub(super) in_all: Option<Box<TargetSettings>>,
+    /// For a tag with two numbers, it finds the tags that have a third.
+    pub(super) patch_filter: Option<TagFilter>,
     prefix: AnnotationPrefix,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TagKind {
-    /// `16.2-alpine`
+    /// `1.6.2-alpine`
     Version {
+        major: u64,
+        minor: u64,
+    },
+    /// `16.2-alpine`, which may be a release, or may move with each patch.
+    Minor {
         major: u64,
         minor: u64,
     },
@@ -62,7 +69,7 @@ pub struct RepositoryFacts {
     pub lists: Vec<(TagFilter, Versions)>,
     /// Why the tags could not be listed.
     pub list_failure: Option<String>,
-    /// What the fixed tags point to, or why that is unknown.
+    /// What the tags that may move point to, or why that is unknown.
     pub digests: BTreeMap<String, Result<TagDigests, String>>,
     pub contents: BTreeMap<String, ImageContent>,
 }
@@ -94,6 +101,8 @@ impl TagKind {
         let number = version.major();
         if version.is_only_a_commit(&TagPattern::default()) {
             Self::Commit
+        } else if parts.numbers.split('.').count() == 2 && !has_commit {
+            Self::Minor { major: number, minor: version.number(1) }
         } else if parts.is_dotted() {
             Self::Version { major: number, minor: version.number(1) }
         } else if has_commit || number >= FIRST_BUILD_NUMBER || !parts.product().is_empty() {
@@ -112,16 +121,31 @@ impl Question {
         prefix: &AnnotationPrefix,
     ) -> Self {
         let kind = TagKind::from_image(&image);
-        let mut question =
-            Self { image, kind, in_major: None, in_all: None, prefix: prefix.clone() };
+        let mut question = Self {
+            image,
+            kind,
+            in_major: None,
+            in_all: None,
+            patch_filter: None,
+            prefix: prefix.clone(),
+        };
 
-        if let TagKind::Version { major, minor } = kind {
+        if let TagKind::Version { major, minor } | TagKind::Minor { major, minor } = kind {
             question.in_major = question.parse_settings(&major_range(major, minor), rules);
         }
-        if matches!(kind, TagKind::Version { .. } | TagKind::Build { .. } | TagKind::Major) {
+        if !matches!(kind, TagKind::Fixed | TagKind::Commit | TagKind::Absent) {
             question.in_all = question.parse_settings("*", rules);
         }
+        if let TagKind::Minor { major, minor } = kind {
+            question.patch_filter = question.filter_for_patches(major, minor);
+        }
         question
+    }
+
+    fn filter_for_patches(&self, major: u64, minor: u64) -> Option<TagFilter> {
+        let TagParts { prefix, numbers, suffix } = TagParts::parse(self.tag())?;
+        let settings = self.parse_settings(&format!("~{major}.{minor}"), &[])?;
+        Some(TagFilter::new(&settings, &format!("{prefix}{numbers}.0{suffix}")))
     }
 
     pub fn tag(&self) -> &str {
@@ -129,27 +153,13 @@ impl Question {
     }
 
     /// Whether publishers point such a tag to new images.
-    pub fn is_fixed_tag(&self) -> bool {
-        matches!(self.kind, TagKind::Major | TagKind::Fixed)
+    pub fn may_move(&self) -> bool {
+        matches!(self.kind, TagKind::Minor { .. } | TagKind::Major | TagKind::Fixed)
     }
 
-    fn source(&self) -> String {
+    pub(super) fn source(&self) -> String {
         let repository = self.image.repository();
         format!("oci://{}/{}", repository.host(), repository.path())
-    }
-
-    /// The annotations to start with. There are none if no version can follow this tag.
-    pub fn suggested_settings(&self) -> Vec<(String, String)> {
-        let repo = self.prefix.key(AnnotationKey::Repo);
-        let range = match self.kind {
-            TagKind::Version { major, minor } => major_range(major, minor),
-            TagKind::Build { number } => format!(">={number}"),
-            TagKind::Major | TagKind::Fixed => {
-                return vec![(repo, format!("{}:{}", self.source(), self.tag()))];
-            }
-            TagKind::Commit | TagKind::Absent => return Vec::new(),
-        };
-        vec![(repo, self.source()), (self.prefix.key(AnnotationKey::Range), range)]
     }
 
     fn parse_settings(
@@ -183,7 +193,8 @@ impl Question {
     }
 
     pub fn filters(&self) -> impl Iterator<Item = TagFilter> {
-        self.all_settings().map(|settings| TagFilter::new(settings, self.tag()))
+        let filters = self.all_settings().map(|settings| TagFilter::new(settings, self.tag()));
+        filters.chain(self.patch_filter.clone())
     }
 
     /// The next tag whose image the operator would read before it deploys.
@@ -196,6 +207,17 @@ impl Question {
         })
     }
 
+    /// Whether the image of a newer tag is known not to be far older than the running one.
+    pub(super) fn is_date_checked(
+        &self,
+        tag: &str,
+        facts: &RepositoryFacts,
+        now: Timestamp,
+    ) -> bool {
+        let Some(built) = facts.built(tag) else { return false };
+        !is_long_before(built, now) || facts.built(self.tag()).is_some()
+    }
+
     /// Returns `None` if the tags have not been listed.
     pub(super) fn select(
         &self,
@@ -203,8 +225,7 @@ impl Question {
         facts: &RepositoryFacts,
         now: Timestamp,
     ) -> Option<Selection> {
-        let filter = TagFilter::new(settings, self.tag());
-        let (_, versions) = facts.lists.iter().find(|(listed, _)| *listed == filter)?;
+        let versions = facts.list(&TagFilter::new(settings, self.tag()))?;
 
         let running = RunningImage { release_tag: None, image_tag: Some(self.tag()) };
         let context = SelectionContext::without_history(versions, running, &self.prefix, now);
@@ -213,11 +234,16 @@ impl Question {
 }
 
 /// As for approvals, the major version is the first number that is not 0.
-fn major_range(major: u64, minor: u64) -> String {
+pub(super) fn major_range(major: u64, minor: u64) -> String {
     if major == 0 { format!("^0.{minor}") } else { format!("^{major}") }
 }
 
 impl RepositoryFacts {
+    pub(super) fn list(&self, filter: &TagFilter) -> Option<&Versions> {
+        let (_, versions) = self.lists.iter().find(|(listed, _)| listed == filter)?;
+        Some(versions)
+    }
+
     fn built(&self, tag: &str) -> Option<Timestamp> {
         let ImageContent::Image { built } = self.contents.get(tag)? else { return None };
         *built

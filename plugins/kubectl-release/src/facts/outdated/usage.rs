@@ -2,16 +2,24 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix, TargetName,
+    annotations::{AnnotationKey, Mode},
+};
 use belay_engine::{
-    annotations::{ContainerName, Source, is_gitops},
+    Timestamp,
+    annotations::{ContainerName, DeploymentTools, Source, is_gitops, is_helm},
     workload::WorkloadKind,
 };
+use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use kube::{ResourceExt as _, api::DynamicObject, core::Selector};
 
-use super::Question;
+use super::{Advice, Question, RepositoryFacts, question::TagKind};
 use crate::{
-    facts::live::{LiveContainer, LiveWorkload, pod_metadata},
+    facts::{
+        helm::RELEASE_NAME,
+        live::{LiveContainer, LiveWorkload, pod_metadata},
+    },
     read::collect::selector_of,
 };
 
@@ -27,10 +35,25 @@ pub struct ImageUse {
     /// It is absent if `image` is not a valid reference.
     pub question: Option<Question>,
     pub support: Support,
+    pub setup: Setup,
     pub identity: PullIdentity,
     pub pod_selector: Option<Selector>,
     /// The digests that its pods report, or why they are unknown. They are read only if needed.
     pub pod_digests: Result<BTreeSet<String>, String>,
+}
+
+/// What the steps with which Belay starts to follow a workload depend on.
+#[derive(Debug)]
+pub struct Setup {
+    /// The name that its target has, or will have.
+    pub target: String,
+    pub helm_release: Option<String>,
+    /// Its annotations that are settings of Belay.
+    pub settings: Vec<(AnnotationKey, String)>,
+    /// The keys of the settings that Helm has written, or that are on the pod template.
+    pub in_chart: Vec<AnnotationKey>,
+    /// Whether a field manager owns the image from which the operator would not take it.
+    pub needs_adoption: bool,
 }
 
 /// What says which pull secrets a pod gets.
@@ -45,6 +68,8 @@ pub struct PullIdentity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Support {
     Possible,
+    /// The tag is only a commit, so a person or a CI job must name each version.
+    Manual,
     Observed,
     Followed,
     /// Holds the kind that Belay does not update, or the controller that would undo an update.
@@ -70,20 +95,23 @@ impl ImageUse {
 
         let mut uses = Vec::new();
         for container in containers {
-            let support = Support::find(object, &workload, container, prefix);
+            let mut support = Support::find(object, &workload, container, prefix);
             let rules = if support.is_set_up() { tag_rules(&workload, prefix) } else { Vec::new() };
+            let image = container.image.parse().ok();
+            let question = image.map(|image| Question::new(image, &rules, prefix));
+            if support == Support::Possible && is_commit(question.as_ref()) {
+                support = Support::Manual;
+            }
+
             uses.push(Self {
                 kind,
                 namespace: identity.namespace.clone(),
                 name: workload.name.clone(),
                 container: container.name.clone(),
                 image: container.image.clone(),
-                question: container
-                    .image
-                    .parse()
-                    .ok()
-                    .map(|image| Question::new(image, &rules, prefix)),
+                question,
                 support,
+                setup: Setup::find(object, &workload, container, prefix),
                 identity: identity.clone(),
                 pod_selector: selector_of(object).ok(),
                 pod_digests: Ok(BTreeSet::new()),
@@ -96,6 +124,85 @@ impl ImageUse {
     pub fn workload(&self) -> String {
         format!("{}/{}", self.kind.singular(), self.name)
     }
+
+    /// The settings to start with, whatever the workload has already.
+    pub fn advise(&self, facts: &RepositoryFacts, now: Timestamp) -> Advice {
+        match &self.question {
+            None => Advice::none("Its image is not a valid reference."),
+            Some(question) if self.setup.is_manual() => question.advise_manual_mode(),
+            Some(question) => question.advise(facts, now),
+        }
+    }
+}
+
+fn is_commit(question: Option<&Question>) -> bool {
+    question.is_some_and(|question| question.kind == TagKind::Commit)
+}
+
+impl Setup {
+    fn find(
+        object: &DynamicObject,
+        workload: &LiveWorkload,
+        container: &LiveContainer,
+        prefix: &AnnotationPrefix,
+    ) -> Self {
+        let settings: Vec<_> = AnnotationKey::of_workloads()
+            .filter_map(|key| Some((key, workload.annotation(prefix, key)?.to_owned())))
+            .collect();
+        let in_chart = [AnnotationKey::Repo, AnnotationKey::Mode]
+            .into_iter()
+            .filter(|key| is_in_chart(object, &prefix.key(*key)));
+
+        let take_over = workload.annotation(prefix, AnnotationKey::TakeOver).unwrap_or_default();
+        let take_over: Vec<_> = take_over.split(',').map(|name| name.trim().to_owned()).collect();
+        let tools = DeploymentTools { migrate_from: None, take_over: &take_over };
+        let needs_adoption = container.owners.iter().any(|owner| {
+            let manager = owner.manager();
+            ![workload.operator_manager.as_str(), BEFORE_FIRST_APPLY].contains(&manager)
+                && !tools.may_take_image_from(manager, owner.operation() == Operation::Apply)
+        });
+
+        let default_name = TargetName::default_for(&workload.kind, &workload.name);
+        let default_name = default_name.map_or(workload.name.clone(), |name| name.to_string());
+        let target = workload.annotation(prefix, AnnotationKey::Target);
+        Self {
+            target: target.map_or(default_name, str::to_owned),
+            helm_release: workload.annotations.get(RELEASE_NAME).cloned(),
+            settings,
+            in_chart: in_chart.collect(),
+            needs_adoption,
+        }
+    }
+
+    pub fn setting(&self, key: AnnotationKey) -> Option<&str> {
+        let (_, value) = self.settings.iter().find(|(present, _)| *present == key)?;
+        Some(value.trim())
+    }
+
+    pub fn is_manual(&self) -> bool {
+        self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL)
+    }
+}
+
+fn is_in_chart(object: &DynamicObject, annotation: &str) -> bool {
+    if pod_metadata(object).is_some_and(|pod| pod["annotations"].get(annotation).is_some()) {
+        return true;
+    }
+    if !object.annotations().contains_key(annotation) {
+        return false;
+    }
+
+    let ownership = Ownership::decode(object.managed_fields());
+    let field = ownership.at(&FieldPath::of_fields(["metadata", "annotations", annotation]));
+    field.owners.iter().any(|owner| is_helm(owner.entry.identity().manager()))
+}
+
+/// Whether a cloud installs the workload, and puts its own image back.
+fn is_add_on(object: &DynamicObject) -> bool {
+    // GKE and AKS use this label, and EKS has a field manager of its own.
+    let mode = object.labels().get("addonmanager.kubernetes.io/mode");
+    mode.is_some_and(|mode| mode == "Reconcile")
+        || object.managed_fields().iter().any(|entry| entry.manager.as_deref() == Some("eks"))
 }
 
 /// The settings in which a workload says which of a registry's tags are its versions.
@@ -134,6 +241,9 @@ impl Support {
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Self {
+        if is_add_on(object) {
+            return Self::Impossible("cloud add-on".to_owned());
+        }
         if !WorkloadKind::FOLLOWABLE.contains(&workload.workload_kind()) {
             return Self::Impossible(workload.kind.clone());
         }
@@ -169,6 +279,7 @@ impl fmt::Display for Support {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Possible => f.write_str("can follow"),
+            Self::Manual => f.write_str("needs mode manual"),
             Self::Observed => f.write_str("observes"),
             Self::Followed => f.write_str("follows"),
             Self::Impossible(why) => write!(f, "cannot update ({why})"),

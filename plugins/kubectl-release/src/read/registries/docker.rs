@@ -5,13 +5,15 @@ use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf, process::Stdio, t
 use belay_connect::{
     Environment,
     file::{self, FileError},
+    find_by_pathext, read_environment,
+    redact::one_line,
 };
 use belay_registry::{Image, Keyring, PullCredential, PullSecret, REFRESH_TOKEN_USER};
 use serde::Deserialize;
 use tokio::{io::AsyncWriteExt as _, process::Command};
 
 /// Takes the place of a Secret's name.
-const SOURCE: &str = "Docker's configuration";
+pub(super) const SOURCE: &str = "Docker's configuration";
 /// The name under which Docker stores the login for Docker Hub.
 const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 /// A helper may wait for a person to unlock a keychain.
@@ -42,7 +44,7 @@ struct HelperAnswer {
     secret: String,
 }
 
-/// No message quotes the file or a helper's output, because either may hold a password.
+/// No message quotes the file or a helper's standard output, because either may hold a password.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum DockerError {
     #[error("read Docker's configuration {}: {why}", path.display())]
@@ -109,12 +111,12 @@ impl DockerConfig {
         let output = tokio::time::timeout(HELPER_TIMEOUT, self.run(&program, server))
             .await
             .map_err(|_| failure(format!("no answer within {}s", HELPER_TIMEOUT.as_secs())))?
-            .map_err(|error| failure(error.to_string()))?;
+            .map_err(|error| failure(describe_start_failure(&error)))?;
         if !output.status.success() {
             // All helpers use these words if they have no login for a registry.
             let has_none =
                 String::from_utf8_lossy(&output.stdout).contains("credentials not found");
-            return if has_none { Ok(None) } else { Err(failure(output.status.to_string())) };
+            return if has_none { Ok(None) } else { Err(failure(describe_exit(&output))) };
         }
 
         let HelperAnswer { username, secret } = serde_json::from_slice(&output.stdout)
@@ -127,12 +129,13 @@ impl DockerConfig {
     }
 
     async fn run(&self, program: &str, server: &str) -> std::io::Result<std::process::Output> {
-        let mut child = Command::new(program)
+        let path = if cfg!(windows) { find_by_pathext(program, &read_environment()) } else { None };
+        let mut child = Command::new(path.unwrap_or_else(|| program.into()))
             .arg("get")
             .envs(&self.environment)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::null())
+            .stderr(Stdio::piped())
             .kill_on_drop(true)
             .spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
@@ -140,5 +143,21 @@ impl DockerConfig {
             stdin.write_all(server.as_bytes()).await.ok();
         }
         child.wait_with_output().await
+    }
+}
+
+fn describe_start_failure(error: &std::io::Error) -> String {
+    if error.kind() != ErrorKind::NotFound {
+        return error.to_string();
+    }
+    format!("it is not in PATH; install it, or remove it from {SOURCE}")
+}
+
+fn describe_exit(output: &std::process::Output) -> String {
+    let complaint = one_line(String::from_utf8_lossy(&output.stderr).trim());
+    if complaint.is_empty() {
+        format!("{}; `docker pull` shows what it needs", output.status)
+    } else {
+        format!("{}: {complaint}", output.status)
     }
 }

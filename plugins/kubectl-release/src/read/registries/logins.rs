@@ -6,7 +6,7 @@ use belay_registry::{Image, Keyring, PullCredential, PullSecret};
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use tokio::sync::OnceCell;
 
-use super::docker::{DockerConfig, DockerError};
+use super::docker::{self, DockerConfig, DockerError};
 use crate::{
     Error,
     connect::Cluster,
@@ -49,6 +49,14 @@ impl<'a> Logins<'a> {
             questions.map(|question| (question.image.repository().host(), OnceCell::new()));
         let pull_secrets = uses.iter().map(|used| (&used.identity, OnceCell::new()));
         Self { cluster, docker, helpers: helpers.collect(), pull_secrets: pull_secrets.collect() }
+    }
+
+    /// Says where a credential comes from.
+    pub(super) fn describe_source(credential: &PullCredential) -> String {
+        match credential.secret_name() {
+            docker::SOURCE => docker::SOURCE.to_owned(),
+            name => format!("the pull secret {name}"),
+        }
     }
 
     /// Returns a source's credentials for an image, where `None` stands for anonymous access. What

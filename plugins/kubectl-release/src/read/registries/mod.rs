@@ -1,48 +1,39 @@
 //! Asks the registries about a cluster's images, with the operator's client and the user's logins.
 
+mod deadline;
 mod docker;
 mod logins;
+mod obstacle;
 mod repository;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_registry::{Image, Registry};
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, stream::FuturesUnordered};
 
-pub use self::docker::DockerConfig;
-use self::{logins::Logins, repository::RepositoryReader};
+pub use self::{deadline::Deadline, docker::DockerConfig, obstacle::Obstacle};
+use self::{
+    logins::Logins,
+    repository::{Places, RepositoryReader},
+};
 use crate::{
     connect::Cluster,
-    facts::outdated::{Finding, ImageUse, Question, RepositoryFacts},
+    facts::outdated::{Advice, Finding, ImageUse, Question, RepositoryFacts},
 };
-
-/// How many repositories of one registry are read at a time. Each registry has its own limit, so
-/// that one which hangs does not delay the others.
-const CONCURRENT_REPOSITORIES: usize = 32;
 
 pub struct Registries {
     pub client: Registry,
     pub docker: DockerConfig,
     /// Whether to read images on Docker Hub, which counts each of them as a pull.
     pub may_use_pulls: bool,
+    pub deadline: Deadline,
 }
 
 /// What the registries have said.
 #[derive(Debug, Default)]
 pub struct Answers {
     repositories: BTreeMap<String, RepositoryFacts>,
-    pub obstacles: Obstacles,
-}
-
-/// The failures that the user can do something about.
-#[derive(Debug, Default)]
-pub struct Obstacles {
-    /// The hosts that need `--allow-host`.
-    pub refused_hosts: BTreeSet<String>,
-    /// The registries that have accepted no credential.
-    pub denying_registries: BTreeSet<String>,
-    /// Why further credentials for those could not be read.
-    pub login_problems: BTreeSet<String>,
+    pub obstacles: BTreeSet<Obstacle>,
 }
 
 impl Registries {
@@ -65,23 +56,26 @@ impl Registries {
         let mut by_registry = BTreeMap::<_, Vec<_>>::new();
         for (name, uses) in by_repository {
             let Ok(image) = Image::parse(&name) else { continue };
-            let reads = by_registry.entry(image.registry().to_owned()).or_default();
-            let reads_images = self.may_use_pulls || image.registry() != "docker.io";
-            let reader = RepositoryReader::new(&self.client, logins, image, uses);
-            reads.push(async move { (name, Box::pin(reader.read(reads_images)).await) });
+            let readers = by_registry.entry(image.registry().to_owned()).or_default();
+            readers.push((name, RepositoryReader::new(&self.client, logins, image, uses)));
         }
 
-        let mut results = stream::SelectAll::new();
-        for reads in by_registry.into_values() {
-            results.push(stream::iter(reads).buffer_unordered(CONCURRENT_REPOSITORIES));
+        let places: Vec<_> = by_registry.keys().map(|_| Places::default()).collect();
+        let deadline = self.deadline;
+        let mut results = FuturesUnordered::new();
+        for ((registry, readers), places) in by_registry.into_iter().zip(&places) {
+            let reads_images = self.may_use_pulls || registry != "docker.io";
+            for (name, reader) in readers {
+                results
+                    .push(async move { (name, reader.read(places, deadline, reads_images).await) });
+            }
         }
+
         let mut answers = Answers::default();
         show_progress(0, total);
         while let Some((name, (facts, obstacles))) = results.next().await {
             answers.repositories.insert(name, facts);
-            answers.obstacles.refused_hosts.extend(obstacles.refused_hosts);
-            answers.obstacles.denying_registries.extend(obstacles.denying_registries);
-            answers.obstacles.login_problems.extend(obstacles.login_problems);
+            answers.obstacles.extend(obstacles);
             show_progress(answers.repositories.len(), total);
         }
         answers
@@ -90,12 +84,18 @@ impl Registries {
 
 impl Answers {
     pub fn finding(&self, used: &ImageUse, now: jiff::Timestamp) -> Finding {
-        if let Some(question) = &used.question
-            && let Some(facts) = self.repositories.get(&repository_name(question))
-        {
-            return question.answer(facts, &used.pod_digests, now);
+        match used.question.as_ref().zip(self.facts(used)) {
+            Some((question, facts)) => question.answer(facts, &used.pod_digests, now),
+            None => Finding::unknown("this is not a valid image reference"),
         }
-        Finding::unknown("this is not a valid image reference")
+    }
+
+    pub fn advice(&self, used: &ImageUse, now: jiff::Timestamp) -> Advice {
+        used.advise(self.facts(used).unwrap_or(&RepositoryFacts::default()), now)
+    }
+
+    fn facts(&self, used: &ImageUse) -> Option<&RepositoryFacts> {
+        self.repositories.get(&repository_name(used.question.as_ref()?))
     }
 }
 

@@ -1,22 +1,36 @@
 //! Reads what the questions about one repository need: its tags, digests and images.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
-use belay_connect::error_chain;
 use belay_engine::selection::build_date::is_plausible;
-use belay_registry::{
-    Content, Image, PullCredential, Registry, RegistryError, support::clock::between,
-};
+use belay_registry::{Content, Image, PullCredential, Registry, RegistryError};
 use jiff::Timestamp;
+use tokio::sync::Semaphore;
 
 use super::{
-    Obstacles,
+    Deadline, Obstacle,
     logins::{LoginSource, Logins},
+    obstacle::describe,
 };
 use crate::facts::outdated::{ImageContent, ImageUse, RepositoryFacts, TagDigests};
 
-/// How long one request waits for rate limits altogether. After that, its answer is unknown.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// How many repositories of one registry may be at each step at a time.
+const CONCURRENT_REPOSITORIES: usize = 32;
+
+/// The places at each step for the repositories of one registry. A registry that hangs thus does
+/// not delay the others, and a limit on pulls does not keep any repository from being listed.
+pub(super) struct Places {
+    lists: Semaphore,
+    digests: Semaphore,
+    contents: Semaphore,
+}
+
+impl Default for Places {
+    fn default() -> Self {
+        let places = || Semaphore::new(CONCURRENT_REPOSITORIES);
+        Self { lists: places(), digests: places(), contents: places() }
+    }
+}
 
 pub(super) struct RepositoryReader<'a> {
     client: &'a Registry,
@@ -25,7 +39,7 @@ pub(super) struct RepositoryReader<'a> {
     uses: Vec<&'a ImageUse>,
     /// The credential that has worked last, unless anonymous access has.
     credential: Option<PullCredential>,
-    obstacles: Obstacles,
+    obstacles: BTreeSet<Obstacle>,
 }
 
 impl<'a> RepositoryReader<'a> {
@@ -35,10 +49,16 @@ impl<'a> RepositoryReader<'a> {
         image: Image,
         uses: Vec<&'a ImageUse>,
     ) -> Self {
-        Self { client, logins, image, uses, credential: None, obstacles: Obstacles::default() }
+        Self { client, logins, image, uses, credential: None, obstacles: BTreeSet::new() }
     }
 
-    pub(super) async fn read(mut self, reads_images: bool) -> (RepositoryFacts, Obstacles) {
+    /// Returns what is known by the deadline.
+    pub(super) async fn read(
+        mut self,
+        places: &Places,
+        deadline: Deadline,
+        reads_images: bool,
+    ) -> (RepositoryFacts, BTreeSet<Obstacle>) {
         let questions: Vec<_> =
             self.uses.iter().filter_map(|used| used.question.as_ref()).collect();
         let mut filters = Vec::new();
@@ -53,21 +73,27 @@ impl<'a> RepositoryReader<'a> {
             let client = self.client;
             let image = self.image.clone();
             let list = |credential| client.list_tags_with(&image, credential, &filters);
-            match self.with_any_login("repository", list).await {
+            let read = in_turn(&places.lists, deadline, || self.with_any_login("repository", list));
+            match read.await {
                 Ok(lists) => facts.lists = filters.into_iter().zip(lists).collect(),
                 Err(why) => facts.list_failure = Some(why),
             }
         }
 
-        for question in questions {
+        for question in questions.iter().filter(|question| question.may_move()) {
             let tag = question.tag();
-            if question.is_fixed_tag() && !facts.digests.contains_key(tag) {
-                facts.digests.insert(tag.to_owned(), self.read_digests(tag).await);
+            if !facts.digests.contains_key(tag) {
+                let digests = in_turn(&places.digests, deadline, || self.read_digests(tag)).await;
+                facts.digests.insert(tag.to_owned(), digests);
             }
-            while reads_images && let Some(tag) = question.next_unread_tag(&facts, Timestamp::now())
-            {
+        }
+
+        for question in questions.iter().filter(|_| reads_images) {
+            while let Some(tag) = question.next_unread_tag(&facts, Timestamp::now()) {
+                let read =
+                    || async { self.read_content(&tag).await.map_err(|error| describe(&error)) };
                 // The tag is listed, so it still counts if its image cannot be read.
-                let content = patiently(|| self.read_content(&tag)).await;
+                let content = in_turn(&places.contents, deadline, read).await;
                 facts.contents.insert(tag, content.unwrap_or(ImageContent::Unread));
             }
         }
@@ -90,8 +116,8 @@ impl<'a> RepositoryReader<'a> {
         if is_everywhere {
             return Ok(vec![digest]);
         }
-        let members = patiently(|| client.read_members(&image, &digest, &access)).await;
-        let members = members.map_err(|error| self.describe(&error))?;
+        let members = client.read_members(&image, &digest, &access).await;
+        let members = members.map_err(|error| self.record(&error))?;
         Ok([digest].into_iter().chain(members.into_iter().map(|member| member.digest)).collect())
     }
 
@@ -122,114 +148,88 @@ impl<'a> RepositoryReader<'a> {
         let mut tried = Vec::new();
         let mut problems = BTreeSet::new();
         let mut is_missing = false;
+        let mut refused_realm = None;
         for source in LoginSource::ALL {
             for credential in self.logins.find(source, &self.image, &self.uses, &mut problems).await
             {
                 if tried.contains(&credential) {
                     continue;
                 }
-                match patiently(|| attempt(credential.clone())).await {
+                if self.is_refused(credential.as_ref()) {
+                    tried.push(credential);
+                    continue;
+                }
+
+                match attempt(credential.clone()).await {
                     Ok(Some(answer)) => {
                         self.credential = credential;
                         return Ok(answer);
                     }
                     Ok(None) => is_missing = true,
+                    Err(_) if self.is_refused(credential.as_ref()) => {}
                     Err(RegistryError::Denied { .. }) => {}
-                    Err(error) => return Err(self.describe(&error)),
+                    // That server gets no password, but it may give a token without one.
+                    Err(error @ RegistryError::RealmRefused { .. }) => refused_realm = Some(error),
+                    Err(error) => return Err(self.record(&error)),
                 }
                 tried.push(credential);
             }
         }
 
-        self.obstacles.login_problems.extend(problems);
+        self.obstacles.extend(problems.into_iter().map(Obstacle::UnreadLogin));
+        if let Some(error) = refused_realm {
+            return Err(self.record(&error));
+        }
         if is_missing {
             return Err(format!("the registry has no such {subject}"));
         }
-        self.obstacles.denying_registries.insert(self.image.registry().to_owned());
-        let has_login = tried.iter().any(Option::is_some);
-        Err(if has_login {
+        Err(self.record_denial(&tried).to_owned())
+    }
+
+    /// Whether the registry has refused this password, which is then kept as an obstacle.
+    fn is_refused(&mut self, credential: Option<&PullCredential>) -> bool {
+        let Some(credential) = credential else { return false };
+        let Some(status) = self.client.login_refusal(&self.image, credential) else { return false };
+
+        let registry = self.image.registry().to_owned();
+        let source = Logins::describe_source(credential);
+        self.obstacles.insert(Obstacle::RefusedLogin { registry, source, status });
+        true
+    }
+
+    /// Says why none of the credentials that were tried has worked.
+    fn record_denial(&mut self, tried: &[Option<PullCredential>]) -> &'static str {
+        let mut logins = tried.iter().flatten();
+        // Logging in again cannot help then.
+        if logins.clone().any(|login| self.client.login_refusal(&self.image, login).is_none()) {
+            return "the registry accepts the login, but does not let it read this repository";
+        }
+
+        self.obstacles.insert(Obstacle::NeedsLogin { registry: self.image.registry().to_owned() });
+        if logins.next().is_some() {
             "the registry refuses the login"
         } else {
             "the registry asks for a login"
         }
-        .to_owned())
     }
 
-    fn describe(&mut self, error: &RegistryError) -> String {
-        match error {
-            RegistryError::NotAllowed { host, refusal, .. } => {
-                self.obstacles.refused_hosts.insert(host.clone());
-                refusal.to_string()
-            }
-            RegistryError::RealmRefused { realm, .. } => {
-                self.obstacles.refused_hosts.insert(realm.clone());
-                format!("its token server {realm} does not belong to the registry")
-            }
-            // The innermost cause is the one that a person can act on.
-            RegistryError::Transport { source, .. } => {
-                let causes =
-                    std::iter::successors(Some(source as &dyn std::error::Error), |cause| {
-                        cause.source()
-                    });
-                format!("{error}: {}", causes.last().unwrap_or(source))
-            }
-            _ => error_chain(error),
-        }
+    /// Keeps what the user can do about an error, and describes it.
+    fn record(&mut self, error: &RegistryError) -> String {
+        self.obstacles.extend(Obstacle::from_error(error, &self.image));
+        describe(error)
     }
 }
 
-/// Repeats a request after the delay that a rate limit asks for, if that is short.
-async fn patiently<T, F>(request: impl Fn() -> F) -> Result<T, RegistryError>
+/// Waits for a place and then reads, both only until the deadline. The read is built only then,
+/// because it is large, and thousands of repositories may wait.
+async fn in_turn<T, F>(
+    places: &Semaphore,
+    deadline: Deadline,
+    read: impl FnOnce() -> F,
+) -> Result<T, String>
 where
-    F: Future<Output = Result<T, RegistryError>>,
+    F: Future<Output = Result<T, String>>,
 {
-    let mut waited = Duration::ZERO;
-    loop {
-        let result = request().await;
-        let Err(RegistryError::Throttled { until, .. }) = &result else { return result };
-        let pause = between(Timestamp::now(), *until).max(Duration::from_secs(1));
-        waited += pause;
-        if waited > PATIENCE {
-            return result;
-        }
-        #[expect(clippy::disallowed_methods, reason = "the wait that the registry asks for")]
-        tokio::time::sleep(pause).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use belay_registry::RequestKind;
-    use rstest::rstest;
-
-    use super::*;
-
-    #[rstest]
-    #[case::a_short_delay(2, 1, Ok(2))]
-    #[case::a_long_delay(60, 1, Err(1))]
-    #[case::again_and_again(6, 9, Err(3))]
-    #[tokio::test(start_paused = true)]
-    async fn a_rate_limit_is_waited_for_only_briefly(
-        #[case] seconds: u64,
-        #[case] refusals: u32,
-        #[case] expected_requests: Result<u32, u32>,
-    ) {
-        let requests = Cell::new(0);
-        let request = || async {
-            if requests.replace(requests.get() + 1) == refusals {
-                return Ok(requests.get());
-            }
-            Err(RegistryError::Throttled {
-                host: "registry.example".to_owned(),
-                kind: RequestKind::Tags,
-                until: Timestamp::now() + Duration::from_secs(seconds),
-                was_sent: true,
-                is_anonymous: true,
-            })
-        };
-
-        assert_eq!(patiently(request).await.map_err(|_| requests.get()), expected_requests);
-    }
+    let _place = places.acquire().await;
+    deadline.limit(Box::pin(read())).await.map_err(|time_is_up| time_is_up.to_string())?
 }

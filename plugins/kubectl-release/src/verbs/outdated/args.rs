@@ -1,19 +1,29 @@
 //! The options of `outdated`, and the registry client that they describe.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use belay_api::shell::quote;
 use belay_connect::{Environment, error_chain, file};
-use belay_registry::{AllowedHost, HostPolicy, Registry, RegistrySettings, support::egress::Proxy};
+use belay_registry::{
+    AllowedHost, HostPolicy, Patience, Registry, RegistrySettings, support::egress::Proxy,
+};
 use clap::Args;
 
-use crate::{Error, cli::output::OutputArgs};
+use crate::{
+    Console, Error,
+    cli::{duration, output::OutputArgs},
+    connect::Cluster,
+    read::registries::Deadline,
+};
+
+/// How long a person waits for a table, or for `--check`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
 
 const EXAMPLES: &str = "\
 Examples:
   kubectl release outdated       list the images of this namespace
   kubectl release outdated -A    list those of all namespaces
-  kubectl release outdated web   also print the settings with which Belay follows web
+  kubectl release outdated web   also print the steps with which Belay follows web
 
 Private registries get your Docker login, or else the pods' pull secrets if you may read them.";
 
@@ -36,6 +46,13 @@ pub struct OutdatedArgs {
     /// CA certificates (PEM) to trust for registries, in addition to the system's
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
+    /// Print what is known after this time; 0 for no limit. Default: 1m for a table in a terminal
+    /// and for --check, and otherwise no limit
+    #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
+    pub timeout: Option<Duration>,
+    /// Only check that Belay follows the workload, and say why if it does not
+    #[arg(long, requires = "workload", conflicts_with = "output")]
+    pub check: bool,
     /// Do not print headers
     #[arg(long)]
     pub no_headers: bool,
@@ -44,17 +61,28 @@ pub struct OutdatedArgs {
 }
 
 impl OutdatedArgs {
-    pub(super) fn registry_client(&self, environment: &Environment) -> Result<Registry, Error> {
+    /// A script gets no limit by default, because it needs the whole answer more than a quick one.
+    pub(super) fn time_limit(&self, out: &Console) -> Duration {
+        let is_for_person = out.terminal.stdout_is_tty && self.output.machine_format().is_none();
+        let default = if is_for_person || self.check { DEFAULT_TIMEOUT } else { Duration::ZERO };
+        self.timeout.unwrap_or(default)
+    }
+
+    pub(super) fn registry_client(
+        &self,
+        proxy: Option<Proxy>,
+        deadline: Deadline,
+    ) -> Result<Registry, Error> {
         let allowed: Result<Vec<AllowedHost>, _> =
             self.allow_host.iter().map(|host| host.parse()).collect();
         let allowed = allowed.map_err(|error| Error::usage(format!("--allow-host: {error}")))?;
 
         let mut settings = RegistrySettings::new(HostPolicy::new(allowed));
-        settings.proxy = proxy(environment)?;
-        // A proxy resolves names itself, so their addresses cannot be checked.
-        if settings.proxy.is_some() {
-            settings.hosts = settings.hosts.closed(Vec::new());
+        if let Some(proxy) = &proxy {
+            settings.hosts = settings.hosts.trusting(proxy);
         }
+        settings.proxy = proxy;
+        settings.patience = Some(Patience { deadline: deadline.0 });
         if let Some(path) = &self.registry_ca_file {
             settings.ca = file::read_certificates(path).map_err(|error| {
                 Error::other(format!("read --registry-ca-file {}: {error}", path.display()))
@@ -63,6 +91,21 @@ impl OutdatedArgs {
         Registry::new(settings).map_err(|error| {
             Error::other(format!("prepare to ask the registries: {}", error_chain(&error)))
         })
+    }
+
+    /// This command again, with these hosts allowed too.
+    pub(super) fn command_allowing(&self, hosts: &[&str], cluster: &Cluster) -> String {
+        let mut words = vec!["release outdated".to_owned()];
+        words.extend(self.name.iter().map(|name| quote(name).into_owned()));
+        words.extend(self.selector.iter().map(|labels| format!("-l {}", quote(labels))));
+        words.extend(self.registry_options());
+        words.extend(hosts.iter().map(|host| format!("--allow-host={}", quote(host))));
+
+        if self.all_namespaces {
+            cluster.flags.kubectl(format!("{} -A", words.join(" ")))
+        } else {
+            cluster.kubectl(words.join(" "))
+        }
     }
 
     /// The options that another `outdated` needs to reach the same registries.
@@ -76,18 +119,6 @@ impl OutdatedArgs {
     }
 }
 
-fn proxy(environment: &Environment) -> Result<Option<Proxy>, Error> {
-    let variable = |name: &str| {
-        let value = environment.get(name).or(environment.get(&name.to_lowercase()));
-        value.filter(|value| !value.is_empty())
-    };
-    let Some(address) = variable("HTTPS_PROXY") else { return Ok(None) };
-
-    let scheme = if address.contains("://") { "" } else { "http://" };
-    let url = format!("{scheme}{address}")
-        .parse()
-        .map_err(|error| Error::usage(format!("read HTTPS_PROXY: {error}")))?;
-    // A login is a part of the URL.
-    let login = None;
-    Ok(Some(Proxy::new(&url, variable("NO_PROXY").cloned().as_slice(), login)))
+pub(super) fn read_proxy(environment: &Environment) -> Result<Option<Proxy>, Error> {
+    Proxy::from_environment(environment).map_err(|error| Error::usage(error.to_string()))
 }

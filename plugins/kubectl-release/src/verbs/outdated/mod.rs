@@ -1,25 +1,32 @@
 //! `outdated`: shows which images have newer versions. It needs no operator, and writes nothing.
 
 mod args;
+mod check;
+mod hints;
+mod notes;
 mod report;
-mod settings;
-
-use belay_api::shell::quote;
+mod steps;
+mod terminal;
 
 pub use self::args::OutdatedArgs;
-use self::report::Row;
+use self::{args::read_proxy, report::Row, steps::Steps};
 use crate::{
     Console, Error, ErrorClass, Exit, Session,
     connect::Cluster,
-    facts::outdated::{ImageUse, Status, Support},
-    read::registries::{DockerConfig, Obstacles, Registries},
+    facts::outdated::ImageUse,
+    read::registries::{Deadline, DockerConfig, Registries},
 };
+
+/// The pods that belong to none of the listed workloads, or why they are unknown.
+type UncheckedPods = Result<Vec<String>, String>;
 
 pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     let out = &mut *session.out;
-    let client = args.registry_client(&out.environment)?;
+    let deadline = Deadline::after(args.time_limit(out));
+    let proxy = read_proxy(&out.environment)?;
+    let client = args.registry_client(proxy.clone(), deadline)?;
 
     let namespace = cluster.scope(args.all_namespaces);
     let (mut uses, refusals) =
@@ -28,7 +35,12 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     if let Some(name) = &args.name {
         keep_named(&mut uses, name, &cluster)?;
     }
-    cluster.add_pod_digests(&mut uses).await;
+    if args.check
+        && let Some(used) = main_image(&uses)
+    {
+        return Box::pin(check::run(used, &prefix, &cluster, deadline, out)).await;
+    }
+    cluster.add_pod_digests(&mut uses, deadline).await;
 
     let docker = DockerConfig::read(&out.environment);
     if let Err(error) = &docker {
@@ -38,29 +50,97 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         client,
         docker: docker.unwrap_or_default(),
         may_use_pulls: args.name.is_some(),
+        deadline,
     };
     let progress = |done, total| out.show_progress(&format!("Read {done} of {total} repositories"));
-    let answers = registries.read(&cluster, &uses, progress).await;
+    let (answers, unchecked_pods) = futures::join!(
+        Box::pin(registries.read(&cluster, &uses, progress)),
+        Box::pin(find_unchecked_pods(&uses, args, &cluster, deadline)),
+    );
     out.show_progress("");
 
-    let rows: Vec<_> =
-        uses.iter().map(|used| Row { used, finding: answers.finding(used, out.now()) }).collect();
-    if let Some(format) = args.output.machine_format() {
-        report::print_object(&rows, format, out)?;
-    } else if rows.is_empty() {
+    let now = out.now();
+    let rows: Vec<_> = uses
+        .iter()
+        .map(|used| Row {
+            used,
+            finding: answers.finding(used, now),
+            advice: answers.advice(used, now),
+        })
+        .collect();
+    let is_table = args.output.machine_format().is_none();
+    match args.output.machine_format() {
+        Some(format) => report::print_object(&rows, &unchecked_pods, &prefix, format, out)?,
+        None => print_table(&rows, args, namespace, out)?,
+    }
+    out.print_notes(notes::on_doubts(&rows, &unchecked_pods, args))?;
+    out.print_notes(hints::on_obstacles(&answers.obstacles, proxy.as_ref(), args, &cluster))?;
+
+    if is_table && args.name.is_none() {
+        out.print_notes(hints::on_next_command(&rows, args, &cluster))?;
+        print_summary(&rows, &unchecked_pods, args, out)?;
+    } else if is_table && let Some(used) = main_image(&uses) {
+        let advice = answers.advice(used, now);
+        Steps::new(used, advice, &prefix, &cluster).print(uses.len(), out)?;
+    }
+    Ok(Exit::Done)
+}
+
+/// Of one workload's images, the one that Belay follows, or else the first.
+fn main_image(uses: &[ImageUse]) -> Option<&ImageUse> {
+    uses.iter().find(|used| used.support.is_set_up()).or(uses.first())
+}
+
+async fn find_unchecked_pods(
+    uses: &[ImageUse],
+    args: &OutdatedArgs,
+    cluster: &Cluster,
+    deadline: Deadline,
+) -> UncheckedPods {
+    if args.name.is_some() {
+        return Ok(Vec::new());
+    }
+
+    let namespace = cluster.scope(args.all_namespaces);
+    let list = cluster.list_unchecked_pods(namespace, args.selector.as_deref(), uses);
+    let pods = deadline.limit(list).await.map_err(|time_is_up| time_is_up.to_string())?;
+    pods.map_err(|error| error.message.clone())
+}
+
+fn print_table(
+    rows: &[Row<'_>],
+    args: &OutdatedArgs,
+    namespace: Option<&str>,
+    out: &mut Console,
+) -> Result<(), Error> {
+    if rows.is_empty() {
         let place =
             namespace.map_or("any namespace".to_owned(), |name| format!("namespace {name}"));
-        out.print_note(format!("No workloads found in {place}."))?;
-    } else {
-        report::table(&rows, args).print(out)?;
-        if args.name.is_some() {
-            settings::print(&uses, &prefix, &cluster, out)?;
-        } else {
-            suggest_next_command(&rows, args, &cluster, out)?;
-        }
+        return Ok(out.print_note(format!("No workloads found in {place}."))?);
     }
-    print_obstacles(&answers.obstacles, out)?;
-    Ok(Exit::Done)
+
+    match out.columns() {
+        Some(columns) if !args.output.is_wide() => terminal::print(rows, args, columns, out),
+        _ => Ok(report::table(rows, args).print(out)?),
+    }
+}
+
+fn print_summary(
+    rows: &[Row<'_>],
+    unchecked_pods: &UncheckedPods,
+    args: &OutdatedArgs,
+    out: &mut Console,
+) -> Result<(), Error> {
+    if rows.is_empty() || args.no_headers {
+        return Ok(());
+    }
+
+    let summary = notes::summary(rows, unchecked_pods);
+    if out.terminal.stdout_is_tty {
+        Ok(out.print_line(summary)?)
+    } else {
+        Ok(out.print_note(summary)?)
+    }
 }
 
 /// Keeps the images of the workload that `NAME` or `KIND/NAME` names.
@@ -88,41 +168,4 @@ fn keep_named(uses: &mut Vec<ImageUse>, name: &str, cluster: &Cluster) -> Result
         ))),
         None => Ok(()),
     }
-}
-
-fn suggest_next_command(
-    rows: &[Row<'_>],
-    args: &OutdatedArgs,
-    cluster: &Cluster,
-    out: &mut Console,
-) -> Result<(), Error> {
-    let first = rows.iter().find(|row| {
-        row.finding.status == Status::Outdated && row.used.support == Support::Possible
-    });
-    let Some(Row { used, .. }) = first else { return Ok(()) };
-
-    let mut words = vec!["release outdated".to_owned(), used.workload()];
-    words.extend(
-        cluster.flag_for_namespace(&used.namespace).map(|name| format!("-n {}", quote(name))),
-    );
-    words.extend(args.registry_options());
-    let command = cluster.flags.kubectl(words.join(" "));
-    Ok(out.print_note(format!("To see the settings for a workload, run `{command}`"))?)
-}
-
-fn print_obstacles(obstacles: &Obstacles, out: &mut Console) -> Result<(), Error> {
-    out.print_notes(obstacles.login_problems.iter().map(|problem| format!("warning: {problem}")))?;
-    for registry in &obstacles.denying_registries {
-        out.print_note(format!("hint: log in with `docker login {}`", quote(registry)))?;
-    }
-    for host in &obstacles.refused_hosts {
-        let port = if host.contains(':') { "" } else { ":443" };
-        let with_tls = format!("--allow-host={}", quote(&format!("{host}{port}")));
-        let without_tls = format!("--allow-host={}", quote(&format!("http://{host}")));
-        out.print_note(format!(
-            "hint: if you trust that host, add {with_tls}. If it has no TLS, add {without_tls} \
-             instead"
-        ))?;
-    }
-    Ok(())
 }

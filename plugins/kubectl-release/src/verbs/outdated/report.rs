@@ -1,14 +1,15 @@
 //! Prints the findings as a table, or as an object for programs.
 
+use belay_api::AnnotationPrefix;
 use serde_json::{Map, Value, json};
 
-use super::OutdatedArgs;
+use super::{OutdatedArgs, UncheckedPods};
 use crate::{
     Console, Error,
     cli::output::Format,
     facts::{
         live::shorten_digest,
-        outdated::{Finding, ImageUse, Question, Status, Support},
+        outdated::{Advice, Finding, ImageUse, Status, Support},
     },
     print::{
         Line, Paint, Table,
@@ -16,9 +17,35 @@ use crate::{
     },
 };
 
+const COLUMNS: [&str; 9] = [
+    "NAMESPACE",
+    "WORKLOAD",
+    "CONTAINER",
+    "IMAGE",
+    "RUNNING",
+    "SAME MAJOR",
+    "NEWEST",
+    "BELAY",
+    "STATUS",
+];
+
+/// A row's text for each of the `COLUMNS`.
+pub(super) struct Cells {
+    pub namespace: String,
+    pub workload: String,
+    pub container: String,
+    pub image: String,
+    pub running: String,
+    pub in_major: String,
+    pub newest: String,
+    pub belay: String,
+    pub status: Line,
+}
+
 pub(super) struct Row<'a> {
     pub used: &'a ImageUse,
     pub finding: Finding,
+    pub advice: Advice,
 }
 
 impl Row<'_> {
@@ -37,32 +64,50 @@ impl Row<'_> {
         })
     }
 
-    fn status(&self) -> Line {
-        let word = match self.finding.status {
+    pub(super) fn status_word(&self) -> Line {
+        match self.finding.status {
             Status::UpToDate => Line::styled(Paint::Good, "up to date"),
             Status::Outdated => Line::styled(Paint::Warn, "outdated"),
             Status::Unknown => Line::styled(Paint::Bad, "unknown"),
-        };
-        match &self.finding.message {
-            Some(message) => word.plain(format!(": {message}")),
-            None => word,
         }
     }
 
-    fn to_json(&self) -> Value {
-        let Self { used, finding } = self;
+    pub(super) fn cells(&self, is_wide: bool) -> Cells {
+        let Self { used, finding, .. } = self;
+        let repository = self.repository();
+        let short_name = repository.rsplit('/').next().unwrap_or(repository);
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        let status = match &finding.message {
+            Some(message) => self.status_word().plain(format!(": {message}")),
+            None => self.status_word(),
+        };
+
+        Cells {
+            namespace: used.namespace.clone(),
+            workload: used.workload(),
+            container: used.container.to_string(),
+            image: if is_wide { repository } else { short_name }.to_owned(),
+            running: or_dash(self.running()),
+            in_major: or_dash(finding.newest_in_major.clone()),
+            newest: or_dash(finding.newest.clone()),
+            belay: used.support.to_string(),
+            status,
+        }
+    }
+
+    fn to_json(&self, prefix: &AnnotationPrefix) -> Value {
+        let Self { used, finding, advice } = self;
         let (belay, obstacle) = match &used.support {
-            Support::Possible => ("CanFollow", None),
+            Support::Possible | Support::Manual => ("CanFollow", None),
             Support::Observed => ("Observes", None),
             Support::Followed => ("Follows", None),
             Support::Impossible(why) => ("CannotUpdate", Some(why)),
         };
-        let settings: Map<_, _> = used
-            .question
+        let settings: Map<_, _> = advice
+            .settings
             .iter()
             .filter(|_| obstacle.is_none())
-            .flat_map(Question::suggested_settings)
-            .map(|(key, value)| (key, value.into()))
+            .map(|(key, value)| (prefix.key(*key), value.as_str().into()))
             .collect();
 
         json!({
@@ -74,6 +119,9 @@ impl Row<'_> {
             "running": self.running(),
             "newestInMajor": finding.newest_in_major,
             "newest": finding.newest,
+            "newerInOtherForm": finding.newer_in_other_form,
+            "dateUnchecked": finding.doubts.is_date_unchecked,
+            "digestUnchecked": finding.doubts.is_digest_unchecked,
             "status": finding.status,
             "message": finding.message,
             "belay": belay,
@@ -83,42 +131,34 @@ impl Row<'_> {
     }
 }
 
+/// The table for a pipe, in which nothing is shortened.
 pub(super) fn table(rows: &[Row<'_>], args: &OutdatedArgs) -> Table {
-    const COLUMNS: [&str; 9] = [
-        "NAMESPACE",
-        "WORKLOAD",
-        "CONTAINER",
-        "IMAGE",
-        "RUNNING",
-        "SAME MAJOR",
-        "NEWEST",
-        "BELAY",
-        "STATUS",
-    ];
-    let is_wide = args.output.is_wide();
+    table_of(rows.iter().map(|row| row.cells(args.output.is_wide())), args)
+}
+
+pub(super) fn table_of(rows: impl Iterator<Item = Cells>, args: &OutdatedArgs) -> Table {
     let is_shown = |column: &str| match column {
         "NAMESPACE" => args.all_namespaces,
-        "CONTAINER" => is_wide,
+        "CONTAINER" => args.output.is_wide(),
         _ => true,
     };
-    let or_dash = |text: Option<String>| Line::from(text.unwrap_or_else(|| "-".to_owned()));
 
     let columns: Vec<_> = COLUMNS.into_iter().filter(|column| is_shown(column)).collect();
     let mut table = Table::new(&columns).with_headers(!args.no_headers);
     for row in rows {
-        let repository = row.repository();
-        let short_name = repository.rsplit('/').next().unwrap_or(repository);
-        let cells = [
-            row.used.namespace.as_str().into(),
-            row.used.workload().into(),
-            row.used.container.to_string().into(),
-            if is_wide { repository } else { short_name }.into(),
-            or_dash(row.running()),
-            or_dash(row.finding.newest_in_major.clone()),
-            or_dash(row.finding.newest.clone()),
-            row.used.support.to_string().into(),
-            row.status(),
-        ];
+        let Cells {
+            namespace,
+            workload,
+            container,
+            image,
+            running,
+            in_major,
+            newest,
+            belay,
+            status,
+        } = row;
+        let texts = [namespace, workload, container, image, running, in_major, newest, belay];
+        let cells = texts.into_iter().map(Line::from).chain([status]);
         let shown = COLUMNS.into_iter().zip(cells).filter(|(column, _)| is_shown(column));
         table.push_row(shown.map(|(_, cell)| cell));
     }
@@ -127,6 +167,8 @@ pub(super) fn table(rows: &[Row<'_>], args: &OutdatedArgs) -> Table {
 
 pub(super) fn print_object(
     rows: &[Row<'_>],
+    unchecked_pods: &UncheckedPods,
+    prefix: &AnnotationPrefix,
     format: &Format,
     out: &mut Console,
 ) -> Result<(), Error> {
@@ -137,7 +179,12 @@ pub(super) fn print_object(
         .map(|used| object::format_name(used.kind.api_version(), used.kind.as_str(), &used.name))
         .collect();
 
-    let items: Vec<_> = rows.iter().map(Row::to_json).collect();
-    let report = json!({ "apiVersion": REPORT_VERSION, "kind": "OutdatedReport", "items": items });
+    let items: Vec<_> = rows.iter().map(|row| row.to_json(prefix)).collect();
+    let report = json!({
+        "apiVersion": REPORT_VERSION,
+        "kind": "OutdatedReport",
+        "items": items,
+        "uncheckedPods": unchecked_pods.as_ref().ok(),
+    });
     object::print(&report, &names, format, out)
 }

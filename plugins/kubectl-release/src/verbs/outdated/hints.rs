@@ -1,0 +1,104 @@
+//! Says what to do about the registries that could not be asked, and which command to run next.
+
+use std::collections::BTreeSet;
+
+use belay_api::shell::quote;
+use belay_registry::support::egress::Proxy;
+
+use super::{OutdatedArgs, report::Row};
+use crate::{
+    connect::Cluster,
+    facts::outdated::{Status, Support},
+    read::registries::Obstacle,
+};
+
+pub(super) fn on_obstacles(
+    obstacles: &BTreeSet<Obstacle>,
+    proxy: Option<&Proxy>,
+    args: &OutdatedArgs,
+    cluster: &Cluster,
+) -> Vec<String> {
+    let mut hints: Vec<_> =
+        obstacles.iter().filter_map(|obstacle| describe(obstacle, proxy)).collect();
+
+    // People paste this command without reading it. So it has only hosts that belong to a registry
+    // of their own workloads, and that are asked with TLS.
+    let mut private_hosts = Vec::new();
+    for obstacle in obstacles {
+        if let Obstacle::PrivateHost { host } = obstacle {
+            private_hosts.push(host.as_str());
+        }
+    }
+    if !private_hosts.is_empty() {
+        hints.push(format!(
+            "hint: if you trust the registries with private addresses, run `{}`",
+            args.command_allowing(&private_hosts, cluster)
+        ));
+    }
+    hints
+}
+
+fn describe(obstacle: &Obstacle, proxy: Option<&Proxy>) -> Option<String> {
+    let option = |host: &str| format!("--allow-host={}", quote(host));
+    Some(match obstacle {
+        Obstacle::PrivateHost { .. } => return None,
+        Obstacle::UnreadLogin(why) => format!("warning: {why}"),
+        Obstacle::RefusedLogin { registry, source, status } => format!(
+            "warning: {registry} has refused the login in {source} with {status}, so it was not \
+             used again"
+        ),
+        Obstacle::NeedsLogin { registry } => {
+            format!("hint: log in with `docker login {}`", quote(registry))
+        }
+        Obstacle::UnknownAuthority => "hint: an unknown authority has signed a certificate. If it \
+            is that of your registry or proxy, name its file with --registry-ca-file. Docker's \
+            folder certs.d is not read"
+            .to_owned(),
+        Obstacle::NoConnection => format!(
+            "hint: requests go through the proxy {:?}. Check HTTPS_PROXY, or list a registry in \
+             NO_PROXY to reach it directly",
+            proxy?
+        ),
+        Obstacle::PlainHttp { host } => format!(
+            "hint: {host} would be asked without TLS. {} allows that, but others on the network \
+             can then read your login and change the answers",
+            option(&format!("http://{host}"))
+        ),
+        Obstacle::ForeignHost { host, registry, is_token_server: true } => format!(
+            "hint: {registry} names {host} as its token server, which is not in its domain. {} \
+             allows that, but your login for {registry} then goes to that host",
+            option(host)
+        ),
+        Obstacle::ForeignHost { host, registry, is_token_server: false } => format!(
+            "hint: {registry} redirects to {host}, which is private and not in its domain. {} \
+             allows that, but every registry can then send requests and your login there",
+            option(host)
+        ),
+        Obstacle::LinkLocal { host } => format!(
+            "warning: {host} is at a link-local address, where clouds serve a machine's \
+             credentials. Allowing it would let every registry send requests there"
+        ),
+    })
+}
+
+/// Suggests a workload to start with. A mistake in `kube-system` could break the whole cluster.
+pub(super) fn on_next_command(
+    rows: &[Row<'_>],
+    args: &OutdatedArgs,
+    cluster: &Cluster,
+) -> Option<String> {
+    let Row { used, .. } = rows.iter().find(|row| {
+        row.finding.status == Status::Outdated
+            && row.used.support == Support::Possible
+            && row.used.namespace != "kube-system"
+            && !row.advice.settings.is_empty()
+    })?;
+
+    let mut words = vec!["release outdated".to_owned(), used.workload()];
+    words.extend(
+        cluster.flag_for_namespace(&used.namespace).map(|name| format!("-n {}", quote(name))),
+    );
+    words.extend(args.registry_options());
+    let command = cluster.flags.kubectl(words.join(" "));
+    Some(format!("To see the steps for a workload, run `{command}`"))
+}

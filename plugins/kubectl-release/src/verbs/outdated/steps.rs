@@ -1,0 +1,267 @@
+//! Prints the steps with which Belay starts to follow one workload. They must work if a person
+//! pastes them in their order, and does nothing else.
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_render_rules::review::describe_kind_limit;
+
+use crate::{
+    Console, Error,
+    connect::Cluster,
+    facts::outdated::{Advice, ImageUse, Support},
+    print::{Line, clean},
+};
+
+/// The settings that say which versions a workload follows.
+const SOURCE_KEYS: [AnnotationKey; 7] = [
+    AnnotationKey::Repo,
+    AnnotationKey::Range,
+    AnnotationKey::TagPattern,
+    AnnotationKey::TagTemplate,
+    AnnotationKey::Prereleases,
+    AnnotationKey::Image,
+    AnnotationKey::Container,
+];
+
+struct Step {
+    text: String,
+    /// Commands or values. They are never wrapped, because that would break a paste.
+    lines: Vec<String>,
+}
+
+pub(super) struct Steps<'a> {
+    used: &'a ImageUse,
+    advice: Advice,
+    prefix: &'a AnnotationPrefix,
+    cluster: &'a Cluster,
+}
+
+impl Step {
+    fn new(text: impl Into<String>, lines: impl IntoIterator<Item = String>) -> Self {
+        Self { text: text.into(), lines: lines.into_iter().collect() }
+    }
+}
+
+impl<'a> Steps<'a> {
+    pub(super) fn new(
+        used: &'a ImageUse,
+        mut advice: Advice,
+        prefix: &'a AnnotationPrefix,
+        cluster: &'a Cluster,
+    ) -> Self {
+        // A person who has tried settings in the mode `observe` wants to keep those.
+        if used.support == Support::Observed && !advice.is_manual() {
+            let mut settings = used.setup.settings.clone();
+            settings.retain(|(key, _)| SOURCE_KEYS.contains(key));
+            advice = Advice { settings, remarks: Vec::new() };
+        }
+        Self { used, advice, prefix, cluster }
+    }
+
+    /// `image_count` is how many images the workload has.
+    pub(super) fn print(&self, image_count: usize, out: &mut Console) -> Result<(), Error> {
+        out.print_line("")?;
+        if let Some(why) = self.describe_why_no_steps() {
+            return Ok(out.print_line(Line::from(why).with_hanging_indent(0))?);
+        }
+
+        out.print_line(Line::from(self.introduction(image_count)).with_hanging_indent(0))?;
+        for (number, Step { text, lines }) in (1..).zip(self.steps()) {
+            out.print_line("")?;
+            out.print_line(Line::from(format!("{number}. {text}")).with_hanging_indent(3))?;
+            if !lines.is_empty() {
+                out.print_line("")?;
+            }
+            for line in lines {
+                out.write_raw(&format!("{}\n", clean::line(&line)))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn describe_why_no_steps(&self) -> Option<String> {
+        let workload = self.used.workload();
+        match &self.used.support {
+            Support::Impossible(why) => Some(format!("Belay cannot update {workload} ({why}).")),
+            Support::Followed => {
+                let status = self.cluster.kubectl("release status");
+                Some(format!("Belay already follows {workload}. See `{status}`"))
+            }
+            _ if self.advice.settings.is_empty() => {
+                let why = self.advice.remarks.join(" ");
+                Some(format!("Belay cannot follow {workload} as it is. {why}"))
+            }
+            _ => None,
+        }
+    }
+
+    fn introduction(&self, image_count: usize) -> String {
+        let workload = self.used.workload();
+        let mut sentences =
+            vec![format!("These steps let Belay update {workload}. They need its operator.")];
+        sentences
+            .extend(describe_kind_limit(self.used.kind.as_str()).map(|limit| format!("{limit}.")));
+        if self.advice.is_manual() {
+            let deploy = self.cluster.kubectl(format!("release deploy {} TAG", self.target()));
+            sentences.push(format!(
+                "Commits have no order, so they set the mode manual. Your CI job then names each \
+                 version with `{deploy}`."
+            ));
+        }
+        sentences.extend(self.advice.remarks.iter().cloned());
+        if image_count > 1 {
+            sentences.push(format!(
+                "The settings are for the container {}, and -o yaml shows those for the others.",
+                self.used.container
+            ));
+        }
+        sentences.join(" ")
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        let mut steps = if self.advice.is_manual() {
+            self.steps_for_commits()
+        } else {
+            self.steps_for_versions()
+        };
+
+        let mut check = format!("release outdated {} --check", self.used.workload());
+        if *self.prefix != AnnotationPrefix::default() {
+            check = format!("{check} --annotation-prefix={}", self.prefix);
+        }
+        steps.push(Step::new("Check that Belay follows it:", [self.cluster.kubectl(check)]));
+        steps
+    }
+
+    fn steps_for_versions(&self) -> Vec<Step> {
+        let setup = &self.used.setup;
+        let is_in_chart = |key| setup.helm_release.is_some() && setup.in_chart.contains(&key);
+        let mut steps = Vec::new();
+        if self.used.support != Support::Observed {
+            let mode = (AnnotationKey::Mode, "observe".to_owned());
+            let annotate = self.annotate([&mode].into_iter().chain(&self.advice.settings));
+            let status = self.cluster.kubectl(format!("release status {}", self.target()));
+            steps.push(Step::new(
+                "See what Belay would deploy. In the mode observe, it changes nothing:",
+                [annotate, self.wait_for_target(), status],
+            ));
+        }
+        steps.extend(self.adoption([]));
+
+        let end_of_mode = self.remove([AnnotationKey::Mode]);
+        match &setup.helm_release {
+            Some(release)
+                if is_in_chart(AnnotationKey::Mode) && is_in_chart(AnnotationKey::Repo) =>
+            {
+                let mode = self.prefix.key(AnnotationKey::Mode);
+                let text =
+                    format!("End the mode observe: remove {mode} from the release's values.");
+                steps.extend([Step::new(text, []), self.upgrade(release)]);
+            }
+            Some(release) if is_in_chart(AnnotationKey::Repo) => {
+                steps.extend([
+                    self.upgrade(release),
+                    Step::new("End the mode observe:", [end_of_mode]),
+                ]);
+            }
+            // Helm 4 could not change an annotation later that kubectl owns too.
+            Some(release) => {
+                let keys = self.advice.settings.iter().map(|(key, _)| *key);
+                let remove = self.remove([AnnotationKey::Mode].into_iter().chain(keys));
+                let text =
+                    "End the mode observe, and remove these settings, so that Helm can own them:";
+                steps.extend([Step::new(text, [remove]), self.values(), self.upgrade(release)]);
+            }
+            None => steps.push(Step::new(
+                "End the mode observe. If a file describes the workload, add the other annotations \
+                 there too:",
+                [end_of_mode],
+            )),
+        }
+        steps
+    }
+
+    /// The mode `manual` deploys nothing by itself, so there is nothing to observe first.
+    fn steps_for_commits(&self) -> Vec<Step> {
+        let setup = &self.used.setup;
+        let mut steps = Vec::new();
+        if let Some(release) = &setup.helm_release {
+            if self.used.support == Support::Observed {
+                let keys = [AnnotationKey::Mode, AnnotationKey::Repo, AnnotationKey::Range];
+                steps.push(Step::new("End the mode observe:", [self.remove(keys)]));
+            }
+            steps.extend([self.values(), self.upgrade(release)]);
+        } else {
+            steps.push(Step::new(
+                "Annotate the workload. If a file describes it, add the annotations there too:",
+                [self.annotate(self.advice.settings.iter())],
+            ));
+        }
+        steps.extend(self.adoption([self.wait_for_target()]));
+        steps
+    }
+
+    /// The step with `adopt` after these commands, if the workload needs it.
+    fn adoption(&self, before: impl IntoIterator<Item = String>) -> Option<Step> {
+        if !self.used.setup.needs_adoption {
+            return None;
+        }
+        let adopt = self.cluster.kubectl(format!("release adopt {} --yes", self.target()));
+        let text = "Allow Belay to take the image over from the tool that has set it:";
+        Some(Step::new(text, before.into_iter().chain([adopt])))
+    }
+
+    fn values(&self) -> Step {
+        let settings = self.advice.settings.iter().map(|(key, value)| {
+            format!("  {}: {}", self.prefix.key(*key), serde_json::Value::from(value.as_str()))
+        });
+        Step::new(
+            "Add these to the release's values. The key differs between charts, and may be nested, \
+             as in server.podAnnotations. `helm show values CHART` shows it:",
+            ["podAnnotations:".to_owned()].into_iter().chain(settings),
+        )
+    }
+
+    fn upgrade(&self, release: &str) -> Step {
+        let mut command =
+            format!("upgrade {} CHART -f VALUES --post-renderer belay", quote(release));
+        if *self.prefix != AnnotationPrefix::default() {
+            command = format!("{command} --post-renderer-args=--annotation-prefix={}", self.prefix);
+        }
+        if let Some(namespace) = self.cluster.flag_for_namespace(&self.used.namespace) {
+            command = format!("{command} -n {}", quote(namespace));
+        }
+        Step::new(
+            "Upgrade with your usual chart and values, and from now on always with the program \
+             belay. For Helm 4, first run `belay install-plugin`:",
+            [self.cluster.flags.helm(command)],
+        )
+    }
+
+    fn annotate<'s>(&self, settings: impl Iterator<Item = &'s (AnnotationKey, String)>) -> String {
+        let mut words = vec!["annotate".to_owned(), self.used.workload()];
+        let mut overwrites = false;
+        for (key, value) in settings {
+            words.push(format!("{}={}", self.prefix.key(*key), quote(value)));
+            overwrites |= self.used.setup.setting(*key).is_some();
+        }
+        if overwrites {
+            words.push("--overwrite".to_owned());
+        }
+        self.cluster.kubectl(words.join(" "))
+    }
+
+    fn remove(&self, keys: impl IntoIterator<Item = AnnotationKey>) -> String {
+        let words: Vec<_> =
+            keys.into_iter().map(|key| format!("{}-", self.prefix.key(key))).collect();
+        self.cluster.kubectl(format!("annotate {} {}", self.used.workload(), words.join(" ")))
+    }
+
+    fn wait_for_target(&self) -> String {
+        self.cluster
+            .kubectl(format!("wait --for=create releasetarget/{} --timeout=1m", self.target()))
+    }
+
+    fn target(&self) -> String {
+        quote(&self.used.setup.target).into_owned()
+    }
+}
