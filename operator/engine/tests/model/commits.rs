@@ -45,7 +45,9 @@ fn shop_with(commits: [&str; 5], is_group: bool) -> Namespace {
         shop.jobs.template = vec![image(commits[0])];
     }
 
-    commits.iter().for_each(|commit| shop.push_image(commit));
+    for commit in commits {
+        shop.push_image(commit);
+    }
     shop.work(200).unwrap();
     for commit in &commits[1..3] {
         assert_eq!(shop.outcome_of(commit, PLAIN), *commit);

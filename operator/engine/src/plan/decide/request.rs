@@ -25,13 +25,11 @@ pub(super) fn answer<'a>(
     let Some(mut selection) = select::run_with_request(target, findings) else {
         // The source may answer in time. If it has answered, the stall says what is wrong.
         let has_answered = target.observed.source.value().is_some();
-        return match target.stored_conditions.stall.filter(|_| has_answered) {
-            Some(stall) => Break(refuse(target, request, Refusal::other(stall.message))),
-            None => {
-                findings.is_due_or_wake(select::end_of_patience(request), target.now);
-                Break(Decision::Stay)
-            }
-        };
+        if let Some(stall) = target.stored_conditions.stall.filter(|_| has_answered) {
+            return Break(refuse(target, request, Refusal::other(stall.message)));
+        }
+        findings.is_due_or_wake(select::end_of_patience(request), target.now);
+        return Break(Decision::Stay);
     };
     match check(target, request, is_contested) {
         Ok(choice) => {

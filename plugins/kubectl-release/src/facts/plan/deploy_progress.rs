@@ -18,11 +18,12 @@ use belay_engine::{
     image::ImageRef,
     migration::{MigrationOutcome, MigrationRecord},
 };
-use kube::ResourceExt as _;
+use kube::ResourceExt;
 
 use super::{Members, followed_containers};
 use crate::{
     facts::{
+        live::LiveWorkload,
         obstacle::{TroubledPod, note_message},
         summary::TargetSummary,
     },
@@ -164,7 +165,7 @@ impl<'a> Members<'a> {
 
     /// The progress on a member that had the tag before the command began.
     fn already_in_place(self, member: &Snapshot, awaited: Awaited<'_>) -> DeployProgress {
-        let uid = member.workload().and_then(|workload| workload.uid());
+        let uid = member.workload().and_then(ResourceExt::uid);
         let runs = member.releases.values().filter_map(|release| {
             let run = history::last_activation(release)?;
             let is_here = run.workload.as_ref().is_none_or(|on| Some(&on.uid) == uid.as_ref());
@@ -231,7 +232,7 @@ impl<'a> Members<'a> {
 
     /// Whether all replicas of a member are up to date and available, and no pod has a problem.
     fn serves(self, member: &Snapshot) -> bool {
-        let Some(live) = self.live(member).filter(|live| live.has_replicas()) else { return true };
+        let Some(live) = self.live(member).filter(LiveWorkload::has_replicas) else { return true };
         let replicas = live.replicas;
         replicas.are_up_to_date
             && replicas.updated.min(replicas.available) >= replicas.wanted

@@ -136,7 +136,7 @@ async fn write_if(
 
         match write(target, member, value, workload.resource_version(), DryRun::None).await {
             Err(error) if error.class == ErrorClass::Conflict && retries < MAX_RETRIES => {
-                retries += 1
+                retries += 1;
             }
             result => return result.map(|_| true),
         }
