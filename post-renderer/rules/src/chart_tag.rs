@@ -120,7 +120,7 @@ fn has_same_repository(left: &str, right: &str) -> bool {
 
 /// Whether the chart's image names the one that ran. A chart may render only the tag or only the
 /// digest. A fixed tag such as `main` names no image by itself.
-fn is_same_image(chart: &str, ran: &str) -> bool {
+pub(crate) fn is_same_image(chart: &str, ran: &str) -> bool {
     let digest = |image| Some(parse_image(image)?.digest()?.to_owned());
     let is_same = match digest(chart) {
         Some(in_chart) => Some(in_chart) == digest(ran),

@@ -17,8 +17,10 @@ use belay_workload::{
 pub use self::versions::{compare, is_higher, is_same_version};
 pub(crate) use self::versions::{is_pinned, version_of, without_needless_digest};
 use super::{
-    ImageDecision, ImageQuestion, ImageVerdict, Settings, chart_tag::ChartTag,
-    history::ChartChange, parse_image, tag_of,
+    ImageDecision, ImageQuestion, ImageVerdict, Settings,
+    chart_tag::{ChartTag, is_same_image},
+    history::ChartChange,
+    parse_image, tag_of,
 };
 
 /// A workload's live image that is kept instead of the chart's.
@@ -209,6 +211,26 @@ pub fn decide_group_member(
 
     let decision = ImageDecision::Preserve { image: image.to_owned() };
     Some(ImageVerdict::new(question, decision, &format!("{reason} {}", to_copy.workload_name())))
+}
+
+/// Lets the chart's image pass for a member that the operator has never updated, once the chart
+/// names the version that its group runs. `updated` are the members that the operator has updated.
+///
+/// The operator may never move such a member, for example a CronJob while the operator's `kinds`
+/// lacks CronJobs. It would then keep its first image forever.
+pub fn decide_member_left_behind<'k>(
+    question: &ImageQuestion<'_>,
+    updated: impl IntoIterator<Item = &'k KeptImage>,
+) -> Option<ImageVerdict> {
+    let chart = question.chart_image?;
+    // The chart's image would only remove the digest, and so restart the pods for nothing.
+    if is_same_version(chart, question.live_image()?) {
+        return None;
+    }
+
+    let member = updated.into_iter().find(|member| is_same_image(chart, &member.live))?;
+    let reason = format!("{} of its group runs that version", member.workload_name());
+    Some(ImageVerdict::new(question, ImageDecision::PASS, &reason))
 }
 
 /// Whether Belay follows a container after this upgrade, and why. Unlike

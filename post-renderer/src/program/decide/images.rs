@@ -1,5 +1,7 @@
 //! Asks the rules about the image of each container, and collects the images that are kept.
 
+use std::collections::BTreeSet;
+
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Followed, ImageDecision, ImageVerdict, LiveState, chart_tag,
@@ -84,8 +86,10 @@ pub(super) fn decide<'a>(
     }
 
     let kept = kept_images(run, related, &pods);
+    let updated = updated_by_operator(run, &kept);
     for pod in &mut pods {
         join_group(pod, &kept);
+        catch_up_with_group(pod, &updated);
         align_containers(pod);
     }
 
@@ -150,6 +154,36 @@ fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
                 kept::decide_group_member(&workload.question(container), is_new, to_copy)
         {
             *verdict = member_verdict;
+        }
+    }
+}
+
+/// The kept images of the workloads that the operator has updated.
+fn updated_by_operator<'k>(run: &Run<'_>, kept: &'k [KeptImage]) -> Vec<&'k KeptImage> {
+    let updated = run.non_hook_workloads().filter(|workload| workload.is_updated());
+    let names: BTreeSet<_> = updated.map(ToString::to_string).collect();
+    kept.iter().filter(|image| names.contains(&image.workload_name())).collect()
+}
+
+/// Lets Helm move a member that the operator has never updated to the version of its group.
+fn catch_up_with_group(pod: &mut PodVerdicts<'_>, updated: &[&KeptImage]) {
+    let workload = pod.workload;
+    if workload.is_updated() {
+        return;
+    }
+
+    for (container, verdict) in pod.containers_mut() {
+        let Some(group) = upcoming_group(workload, container) else { continue };
+        let members = updated.iter().copied().filter(|member| {
+            member.namespace == workload.namespace && member.group.as_deref() == Some(group)
+        });
+        // An image that a person has set would conflict with the chart's.
+        if matches!(verdict.decision, ImageDecision::Preserve { .. })
+            && workload.is_owned_only_by_helm(container)
+            && let Some(passed) =
+                kept::decide_member_left_behind(&workload.question(container), members)
+        {
+            *verdict = passed;
         }
     }
 }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    NamedValue as _, Release, ReleaseTarget, annotations::AnnotationKey, target::Gate,
-};
+use belay_api::{NamedValue as _, Release, ReleaseTarget, target::Gate};
 use belay_ownership::conflict::ReportedConflict;
 use belay_render_rules::{
     Comparison, FetchError, SharedFields,
@@ -260,8 +258,7 @@ impl<'a> RelatedObjects<'a> {
 
 /// Whether the operator has updated a workload, and the chart names a higher version than it runs.
 fn is_behind_chart(workload: &Workload<'_>) -> bool {
-    let release = workload.live().and_then(|live| live.annotation(AnnotationKey::Release));
-    release.is_some()
+    workload.is_updated()
         && workload.followed_containers().any(|container| {
             let Some(chart) = &container.image else { return false };
             let Some(live) = workload.live_image(container) else { return false };

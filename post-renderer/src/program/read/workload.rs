@@ -122,6 +122,17 @@ impl<'a> Workload<'a> {
         self.live()?.image(&container.full_name())
     }
 
+    /// Whether the operator has applied an image to it. It then sets the annotation `release`.
+    pub(crate) fn is_updated(&self) -> bool {
+        self.live().is_some_and(|live| live.annotation(AnnotationKey::Release).is_some())
+    }
+
+    /// Whether no field manager other than Helm owns the live image of a container.
+    pub(crate) fn is_owned_only_by_helm(&self, container: &Container) -> bool {
+        let Some(live) = self.live() else { return true };
+        live.image_owners(&container.full_name()).iter().all(|owner| is_helm(&owner.manager))
+    }
+
     /// The image that the chart rendered in the revision that Helm diffs against.
     pub(crate) fn earlier_chart_image(&self, container: &Container) -> Option<&'a str> {
         let path = self.scanned.kind.image_path(&container.full_name());
@@ -254,9 +265,7 @@ impl<'a> Workload<'a> {
     /// If the chart has renamed a followed container to this one, returns that container's live
     /// image. A dropped container counts if it has the same repository and variant.
     pub(crate) fn image_before_rename(&self, container: &Container) -> Option<&'a str> {
-        // The operator sets the annotation `release` when it applies an image.
-        let is_updated = self.live()?.annotation(AnnotationKey::Release).is_some();
-        if !is_updated {
+        if !self.is_updated() {
             return None;
         }
 

@@ -60,7 +60,7 @@ spec: {{ $pod }}
 {{ end }}
 {{ if has "cron" $has }}
 ---
-{apiVersion: batch/v1, kind: CronJob, metadata: {name: sweep}, spec: {schedule: 0 0 1 1 *, jobTemplate: {spec: {{ $pod }} }}}
+{apiVersion: batch/v1, kind: CronJob, metadata: {name: sweep{{ if has "member" $has }}, annotations: {belay.dev/repo: acme/scale, belay.dev/group: scale}{{ end }} }, spec: {schedule: 0 0 1 1 *, jobTemplate: {spec: {{ $pod }} }}}
 {{ end }}
 ---
 {apiVersion: v1, kind: ConfigMap, metadata: {name: anchor}}
@@ -182,6 +182,13 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("beta cron", DEFAULT, "scale:beta"),
     update!("beta@sha256:5555555555555555555555555555555555555555555555555555555555555555"),
     Upgrade("beta cron", DEFAULT, "scale:beta"), Silent,
+])]
+#[case::a_member_that_the_operator_never_updates((TEMPLATE, "cronjobs {.items[*].spec..image}"), &[
+    Upgrade("7.1.0 cron", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0 cron member", DEFAULT, "scale:7.4.0"),
+    update!("7.5.0"), Upgrade("7.5.0 cron member", STRICT, "scale:7.5.0"), Silent,
+    update!("7.6.0@sha256:5555555555555555555555555555555555555555555555555555555555555555"),
+    Upgrade("7.5.0 cron member", DEFAULT, "scale:7.5.0"), Upgrade("7.6.0 cron member", STRICT, "scale:7.6.0"), Silent,
+    Upgrade("8.0.0 cron member", DEFAULT, "scale:7.6.0"),
 ])]
 #[case::exhaustive_after_a_run_that_kept_nothing(POOL, &[
     Plain("3"), RESHARD, Upgrade("3", SHARDER, "12"), Conflicts("5", SHARDER, "5"),
