@@ -67,7 +67,7 @@ impl Candidate<'_> {
             ChartTag::Untried => Some(Sign::IsUntried),
             ChartTag::Healthy if is_higher => Some(Sign::WasRolledBack),
             ChartTag::Healthy => Some(Sign::IsLowered),
-            ChartTag::CatchingUp => Some(Sign::CatchesUp),
+            ChartTag::CatchingUp | ChartTag::MayBeCatchingUp => Some(Sign::CatchesUp),
         }
     }
 

@@ -20,6 +20,9 @@ pub enum ChartTag {
     Healthy,
     /// It has been healthy, and moves towards the running version.
     CatchingUp,
+    /// It moves towards the running version, but no Releases could be read. So it may also be a
+    /// person's wish to go back.
+    MayBeCatchingUp,
 }
 
 /// The images of one followed container.
@@ -44,7 +47,7 @@ impl<'a> TagFacts<'a> {
         if self.is_lowered() || is_higher(self.chart, self.live) {
             return ChartTag::Healthy;
         }
-        ChartTag::CatchingUp
+        if self.releases.is_empty() { ChartTag::MayBeCatchingUp } else { ChartTag::CatchingUp }
     }
 
     fn was_healthy(self) -> bool {
@@ -152,7 +155,7 @@ mod tests {
     #[case::skipped("4.0 4.1 4.2", "4.0 4.2", Untried)]
     #[case::failed("4.0 4.1 4.2", "4.0 4.1! 4.2", Untried)]
     #[case::its_release_is_deleted("4.0 4.1 4.9", "4.8 4.9", CatchingUp)]
-    #[case::unread_and_rising("4.0 4.1 4.2", "", CatchingUp)]
+    #[case::unread_and_rising("4.0 4.1 4.2", "", MayBeCatchingUp)]
     #[case::unread_and_lowered("4.1 4.0 4.2", "", Untried)]
     #[case::unread_and_above("4.0 4.3 4.2", "", Untried)]
     #[case::only_a_digest("#0 #1 4.2#2", "4.0#0 4.1#1 4.2#2", CatchingUp)]

@@ -6,7 +6,7 @@ use belay_ownership::{
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
-use super::{Settings, is_secret};
+use super::{Settings, is_secret, loan::owners_after_return, object::is_image_field};
 
 /// The fields that Helm adds to each object after the post-renderer has run.
 const ADDED_BY_HELM: [&[&str]; 4] = [
@@ -80,9 +80,15 @@ impl Comparison {
         helm_managers.max_by_key(|manager| *manager == settings.helm_manager).unwrap_or("helm")
     }
 
+    /// The owners of a field. An image that is lent to Helm counts as the operator's.
     pub(crate) fn owners(&self, path: &FieldPath) -> Vec<Identity> {
-        let entries = self.ownership.entries().filter(|entry| entry.has(path));
-        entries.map(|entry| entry.identity().clone()).collect()
+        let entries = match path.value_in(&self.live).and_then(Value::as_str) {
+            Some(image) if is_image_field(path) => {
+                owners_after_return(&self.ownership, path, image)
+            }
+            _ => self.ownership.entries().filter(|entry| entry.has(path)).collect(),
+        };
+        entries.iter().map(|entry| entry.identity().clone()).collect()
     }
 
     /// Whether a manager other than Helm owns a field.
@@ -92,6 +98,11 @@ impl Comparison {
 
     /// Whether a field is atomic, rather than a map whose entries have their own owners.
     pub(crate) fn is_atomic(&self, path: &FieldPath) -> bool {
+        // The claim on a lent image lies below that image.
+        if is_image_field(path) && path.value_in(&self.live).is_some_and(Value::is_string) {
+            return true;
+        }
+
         let mut owned_paths = self.ownership.entries().flat_map(Entry::paths);
         !owned_paths.any(|other| other != *path && other.elements().starts_with(path.elements()))
     }

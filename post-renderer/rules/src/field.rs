@@ -57,6 +57,8 @@ pub struct FieldVerdict {
     pub chart_value: Option<ChartValue>,
     /// A warning for the user. It is the rest of a sentence whose subject is the field.
     pub warning: Option<String>,
+    /// Like `warning`, but `--strict` does not refuse it. Its subject is the object.
+    pub hint: Option<String>,
     /// Whether KEDA scales the workload, and so starts it from 0 replicas when there is work.
     pub has_keda: bool,
 }
@@ -78,6 +80,7 @@ impl FieldVerdict {
             reason,
             chart_value: None,
             warning: None,
+            hint: None,
             has_keda: false,
         }
     }

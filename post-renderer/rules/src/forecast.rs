@@ -177,8 +177,11 @@ impl Comparison {
             let path = self.missing_item(&path).unwrap_or(path);
             let chart = path.value_in(applied).unwrap_or(&Value::Null);
             let live = path.value_in(&self.live).unwrap_or(&Value::Null);
+            // The API server reports the conflict on a lent image under Helm's name.
             let is_reported = reported.iter().any(|conflict| {
-                conflict.field == path.api_spelling() && !settings.is_helm(&conflict.identity())
+                conflict.field == path.api_spelling()
+                    && (!settings.is_helm(&conflict.identity())
+                        || self.has_other_owner(&path, settings))
             });
             // The dry run sends a Secret's `stringData` as `data`. Helm does not, so it gets no
             // conflict there.

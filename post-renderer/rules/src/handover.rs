@@ -11,7 +11,7 @@ use json_patch::{
 };
 use serde_json::{Value, json};
 
-use super::Settings;
+use super::{Settings, loan::BORROWER};
 
 /// A part of a workload that gets another owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub enum HandedPart {
 
 impl HandedPart {
     /// The keys that lead to it in `fieldsV1`, where `f:` starts a field and `k:` a list's item.
-    fn keys(&self, kind: WorkloadKind) -> Vec<String> {
+    pub(crate) fn keys(&self, kind: WorkloadKind) -> Vec<String> {
         let container = match self {
             Self::Container(container) | Self::Image(container) => container,
             Self::Setting(name) | Self::PutBack(name) | Self::Mark(name) => {
@@ -92,6 +92,10 @@ fn patch_entry(
     let is_helm = settings.is_helm_manager(manager);
     let is_operator = settings.image_owners.iter().any(|owner| owner == manager);
 
+    // This entry has the images that are lent to Helm, and conflicts with an upgrade all the same.
+    let is_borrower =
+        manager == BORROWER && entry["time"].is_null() && entry["operation"] == "Update";
+
     let entry_path = PointerBuf::from_tokens(["metadata", "managedFields", &index.to_string()]);
     let fields_path = entry_path.with_trailing_token("fieldsV1");
     let mut fields = entry["fieldsV1"].clone();
@@ -109,7 +113,9 @@ fn patch_entry(
         if is_new_owner && has_annotations {
             let path = fields_path.concat(&PointerBuf::from_tokens(&keys));
             changes.push(PatchOperation::Add(AddOperation { path, value: json!({}) }));
-        } else if !is_helm && let Some(removed) = remove(&mut fields, &keys) {
+        } else if (!is_helm || is_borrower)
+            && let Some(removed) = remove(&mut fields, &keys)
+        {
             let path = fields_path.concat(&removed);
             changes.push(PatchOperation::Remove(RemoveOperation { path }));
         }
@@ -130,7 +136,7 @@ fn patch_entry(
 
 /// Removes a key, and each parent that becomes empty, because an empty parent would count as owned.
 /// Returns the JSON pointer to the outermost key that was removed.
-fn remove(fields: &mut Value, keys: &[String]) -> Option<PointerBuf> {
+pub(crate) fn remove(fields: &mut Value, keys: &[String]) -> Option<PointerBuf> {
     let (key, rest) = keys.split_first()?;
     let child = fields.get_mut(key)?;
     let pointer = PointerBuf::from_tokens([key]);

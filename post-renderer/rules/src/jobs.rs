@@ -16,7 +16,7 @@ use super::{
     hooks::is_hook,
     kept::{
         ACCEPT_ADVICE, KeptImage, compare, find_image_to_copy, is_higher, is_pinned,
-        without_needless_digest,
+        is_same_version, without_needless_digest,
     },
     object::{items, kind_and_name},
     parse_image, tag_of,
@@ -112,7 +112,7 @@ impl<'a> HookOrJob<'a> {
         let mut verdicts = Vec::new();
         for image in images(self.object) {
             let Some(choice) = self.choose(&image, live) else { continue };
-            let JobChoice { decision, image: kept, reason, warning } = choice;
+            let JobChoice { decision, image: kept, reason, warning, hint } = choice;
             let Image { path, container, image: chart, .. } = image;
 
             // A YAML comment records the chart's image for the next upgrade. Helm stores hooks
@@ -128,6 +128,7 @@ impl<'a> HookOrJob<'a> {
                 container: Some(container.to_owned()),
                 chart_value,
                 warning,
+                hint,
                 ..FieldVerdict::new(decision, path, chart.into(), kept.into(), reason)
             });
         }
@@ -167,6 +168,7 @@ impl<'a> HookOrJob<'a> {
                 image: None,
                 reason: format!("the Job could not be read: {why}"),
                 warning: None,
+                hint: None,
             }),
         }
     }
@@ -195,12 +197,24 @@ impl<'a> HookOrJob<'a> {
     ) -> Option<JobChoice<'a>> {
         let reason = "the Job exists, and its template cannot change".to_owned();
         let to_copy = find_image_to_copy(image, self.namespace, self.kept);
-        if to_copy.is_some_and(KeptImage::has_passed_chart) && !self.may_be_deleted {
-            return Some(JobChoice::preserve(live, reason, None));
+        let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
+        if let Some(to_copy) = to_copy
+            && to_copy.has_passed_chart()
+            && !self.may_be_deleted
+        {
+            // Helm 3 hides its hooks, so `may_be_deleted` does not know of every one.
+            let is_old = !is_same_version(live, image) && !is_same_version(live, &to_copy.live);
+            let hint = (is_old && change == Some(ChartChange::Yes)).then(|| {
+                format!(
+                    "stays {live} although the chart now says {image}, because a Job cannot \
+                     change. If a hook deletes the Job, it runs again with that old image. To run \
+                     it with the workload's version, delete the Job and upgrade"
+                )
+            });
+            return Some(JobChoice { hint, ..JobChoice::preserve(live, reason, None) });
         }
 
         let has_image_to_copy = to_copy.is_some();
-        let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         // A revision in which the chart said the same as now has given the Job its image.
         let is_unchanged = self.revisions.iter().any(|revision| {
             revision.stored(path) == live && revision.change_of(path, image) == ChartChange::No
@@ -309,15 +323,16 @@ struct JobChoice<'a> {
     image: Option<&'a str>,
     reason: String,
     warning: Option<String>,
+    hint: Option<String>,
 }
 
 impl<'a> JobChoice<'a> {
     fn preserve(image: &'a str, reason: String, warning: Option<String>) -> Self {
-        Self { decision: FieldDecision::Preserve, image: Some(image), reason, warning }
+        Self { decision: FieldDecision::Preserve, image: Some(image), reason, warning, hint: None }
     }
 
     fn pass(reason: String, warning: Option<String>) -> Self {
-        Self { decision: FieldDecision::Pass, image: None, reason, warning }
+        Self { decision: FieldDecision::Pass, image: None, reason, warning, hint: None }
     }
 }
 

@@ -34,6 +34,8 @@ pub struct KeptImage {
     pub live: String,
     /// The name of its target, if Belay follows the container.
     pub target: Option<String>,
+    /// Whether `kubectl release deploy` can give that target another tag.
+    pub can_deploy: bool,
     /// The group that it is in after this upgrade.
     pub group: Option<String>,
     /// Whether the chart has changed the image since the deployed revision.
@@ -82,6 +84,9 @@ impl KeptImage {
         }
         let doubt = match &self.change {
             ChartChange::No if !self.is_behind_chart() => return None,
+            _ if self.chart_tag == ChartTag::MayBeCatchingUp => {
+                " (belay cannot read the Releases that show whether it has run)".to_owned()
+            }
             ChartChange::No | ChartChange::Yes => String::new(),
             ChartChange::Unknown(why) => format!(" (the chart's earlier image is unknown: {why})"),
         };
@@ -134,6 +139,14 @@ impl KeptImage {
             ACCEPT_ADVICE.to_owned()
         };
 
+        let steps = match self.deploy_command(&flags) {
+            Some(deploy) => format!(
+                "use `{deploy}`, which rolls back if it fails. If it needs this upgrade's values, \
+                 {accept}"
+            ),
+            None => accept,
+        };
+
         match (self.target.as_deref().map(quote), waiting) {
             (Some(target), Some(tag)) => format!(
                 "That version waits for an approval: `kubectl release approve {target} {} {flags}`",
@@ -141,15 +154,31 @@ impl KeptImage {
             ),
             // `rollback --to` knows only the versions that have run under Belay.
             (Some(target), None) if !self.is_behind_chart() => format!(
-                "To run the chart's image, {accept}. To go back to the last healthy version, use \
+                "To run the chart's image, {steps}. To go back to the last healthy version, use \
                  `kubectl release rollback {target} {flags}`"
             ),
             _ if self.chart_tag == ChartTag::Healthy => format!(
                 "The workload was rolled back from that version, so set the chart's tag to the \
-                 running one. To run the chart's image again instead, {accept}"
+                 running one. To run the chart's image again instead, {steps}"
             ),
-            _ => format!("To run the chart's image, {accept}"),
+            _ => format!("To run the chart's image, {steps}"),
         }
+    }
+
+    /// The command with which the operator deploys the chart's tag, unless that is a step back.
+    fn deploy_command(&self, flags: &str) -> Option<String> {
+        let tag = tag_of(&self.chart)?;
+        // Commits have no order, but one that has run before is older than the running one.
+        let is_lower = is_higher(&self.live, &self.chart)
+            || (self.chart_tag != ChartTag::Untried && !self.is_behind_chart());
+        if !self.can_deploy || is_lower || tag_of(&self.live).as_ref() == Some(&tag) {
+            return None;
+        }
+
+        // The rollback from a version has blocked it.
+        let force = if self.chart_tag == ChartTag::Healthy { " --force" } else { "" };
+        let target = quote(self.target.as_deref()?);
+        Some(format!("kubectl release deploy {target} {}{force} {flags}", quote(&tag)))
     }
 
     /// Warns that the chart moves the image to another repository. The advice uses the running tag,
@@ -371,6 +400,38 @@ mod tests {
 
         let rollback = "`kubectl release rollback tills -n shop --context=a`";
         assert_eq!(line.map(|line| line.contains(rollback)), expected);
+    }
+
+    #[rstest]
+    #[case::higher("4.10.0", "4.2.0", ChartTag::Untried, Some("till 4.10.0 -n shop"))]
+    #[case::a_commit("9be01fa", "07c3d1e", ChartTag::Untried, Some("till 9be01fa -n shop"))]
+    #[case::rolled_back("4.3.0", "4.2.0", ChartTag::Healthy, Some("till 4.3.0 --force -n shop"))]
+    #[case::lower("4.1.0", "4.2.0", ChartTag::Untried, None)]
+    #[case::lower_in_doubt("4.1.0", "4.2.0", ChartTag::MayBeCatchingUp, None)]
+    #[case::an_earlier_commit("9be01fa", "07c3d1e", ChartTag::Healthy, None)]
+    #[case::another_digest("4.2.0#1", "4.2.0#2", ChartTag::Untried, None)]
+    fn deploy_is_advised_first_for_a_tag_that_is_not_lower(
+        #[case] chart: &str,
+        #[case] live: &str,
+        #[case] chart_tag: ChartTag,
+        #[case] expected: Option<&str>,
+    ) {
+        let kept = KeptImage {
+            namespace: "shop".to_owned(),
+            chart: image(chart),
+            live: image(live),
+            target: Some("till".to_owned()),
+            can_deploy: true,
+            change: ChartChange::Yes,
+            chart_tag,
+            ..KeptImage::default()
+        };
+
+        let line = kept.describe_override(&[], &Settings::default()).unwrap();
+
+        let (before_accept, _) = line.split_once(ACCEPT_ADVICE).unwrap();
+        let mut quoted = before_accept.split('`');
+        assert_eq!(quoted.find_map(|text| text.strip_prefix("kubectl release deploy ")), expected);
     }
 
     #[test]

@@ -6,9 +6,9 @@
 //! - Other fields have their own rules: [`jobs`], [`replicas`], [`by_hand`], and
 //!   [`Comparison::decide`] for any field that a controller owns. They ask [`history`] whether the
 //!   chart has changed the field.
-//! - [`review`] looks at a [`chart`] as a whole, and [`rollback`] at a later rollback. They only
-//!   give advice.
-//! - [`mark`] and [`handover`] say what `belay` itself writes to the cluster.
+//! - [`review`] looks at a [`chart`] as a whole, [`rollout`] at the live pods, and [`rollback`] at
+//!   a later rollback. They only give advice.
+//! - [`mark`], [`handover`] and [`loan`] say what `belay` itself writes to the cluster.
 //!
 //! Every function here is pure. This crate is internal to Belay's programs.
 
@@ -26,6 +26,7 @@ pub mod hooks;
 mod image;
 pub mod jobs;
 pub mod kept;
+pub mod loan;
 pub mod mark;
 mod object;
 mod owned;
@@ -38,6 +39,7 @@ pub mod replicas;
 mod report;
 pub mod review;
 pub mod rollback;
+pub mod rollout;
 mod settings;
 
 use belay_workload::image::ImageRef;

@@ -2,13 +2,20 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_ownership::{FieldPath, Ownership};
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::{AnnotationKey, Mode},
+};
+use belay_ownership::{Entry, FieldPath, Ownership};
 use belay_render_rules::{
     FetchError, Followed, LiveContainer, LiveObject, LiveState, Owner, OwnershipError,
+    loan::{Loan, owners_after_return},
     replicas::{self, Replicas},
+    rollout::{Rollout, Status},
 };
-use belay_workload::{AppliedContainers, ContainerChoice, ContainerName, Spec};
+use belay_workload::{
+    AppliedContainers, ContainerChoice, ContainerName, Spec, is_helm, last_write_by_helm,
+};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -79,6 +86,7 @@ pub struct LiveWorkload {
     pub(crate) ownership: Ownership,
     replicas: Option<i64>,
     pub(crate) is_being_deleted: bool,
+    pub(crate) rollout: Rollout,
     containers: Vec<belay_workload::LiveContainer>,
     prefix: AnnotationPrefix,
     /// Kept so that `--fields all` needs no second GET.
@@ -98,6 +106,7 @@ struct RawWorkload {
     kind: String,
     metadata: RawMetadata,
     spec: Spec,
+    status: Option<Status>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -108,6 +117,8 @@ struct RawMetadata {
     #[serde(default)]
     annotations: Option<BTreeMap<String, String>>,
     deletion_timestamp: Option<String>,
+    #[serde(default)]
+    generation: i64,
     #[serde(default)]
     managed_fields: Ownership,
 }
@@ -153,8 +164,14 @@ pub(super) fn parse(
     prefix: &AnnotationPrefix,
 ) -> Result<LiveWorkload, InvalidResponse> {
     let object: RawWorkload = serde_json::from_slice(body)?;
-    let RawMetadata { name, namespace, annotations, deletion_timestamp, managed_fields } =
-        object.metadata;
+    let RawMetadata {
+        name,
+        namespace,
+        annotations,
+        deletion_timestamp,
+        generation,
+        managed_fields,
+    } = object.metadata;
 
     if WorkloadKind::from_type_meta(&object.api_version, &object.kind) != Some(key.kind)
         || name != key.name
@@ -171,6 +188,12 @@ pub(super) fn parse(
         ownership: managed_fields,
         replicas: object.spec.replicas.map(i64::from),
         is_being_deleted: deletion_timestamp.is_some(),
+        rollout: Rollout::of(
+            key.kind,
+            generation,
+            &object.spec,
+            &object.status.unwrap_or_default(),
+        ),
         containers: pod.containers(),
         prefix: prefix.clone(),
         response: None,
@@ -239,8 +262,57 @@ impl LiveWorkload {
         choice.possibly_followed(&self.containers, &self.applied())
     }
 
+    /// Whether only `managedFields` show which containers the operator follows.
+    pub(crate) fn is_followed_by_ownership(&self) -> bool {
+        let choice = ContainerChoice::from_annotations(|key| self.annotation(key));
+        let followed = |applied| choice.followed(&self.containers, &applied).ok();
+        followed(self.applied()) != followed(AppliedContainers::default())
+    }
+
+    /// Whether the operator only reports versions, and deploys none.
+    pub(crate) fn is_only_observed(&self) -> bool {
+        self.annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
+    }
+
+    /// The owners of an image. One that is lent to Helm counts as the operator's.
     pub(crate) fn image_owners(&self, name: &ContainerName) -> Vec<Owner> {
-        self.owners(&self.kind.image_path(name))
+        self.image_entries(name).iter().map(|entry| entry.identity().into()).collect()
+    }
+
+    fn image_entries(&self, name: &ContainerName) -> Vec<Entry<'_>> {
+        let image = self.image(name).unwrap_or_default();
+        owners_after_return(&self.ownership, &self.kind.image_path(name), image)
+    }
+
+    /// Whether the operator owns an image, and shares it with nobody but Helm.
+    pub(crate) fn is_operators_image(&self, name: &ContainerName) -> bool {
+        let owners = self.image_owners(name);
+        let others = owners.iter().filter(|owner| !is_helm(&owner.manager));
+        self.applied().owned.contains(name) && others.count() == 1
+    }
+
+    fn loans(&self) -> impl Iterator<Item = Loan<'_>> {
+        self.containers.iter().filter_map(|container| {
+            Loan::find(&self.ownership, &self.kind.image_path(&container.name), &container.image)
+        })
+    }
+
+    /// Whether an earlier upgrade has lent an image that the operator has not got back.
+    pub(crate) fn has_loan(&self) -> bool {
+        self.loans().next().is_some()
+    }
+
+    /// Whether Helm still has such an image, because no rollback has ended the loan.
+    pub(crate) fn has_open_loan(&self) -> bool {
+        let release = self.prefix.key(AnnotationKey::Release);
+        self.loans().any(|loan| !loan.has_ended(&release))
+    }
+
+    /// Whether Helm has changed the workload since anybody else last wrote one of its images.
+    pub(crate) fn is_last_changed_by_helm(&self) -> bool {
+        let owners = self.containers.iter().flat_map(|live| self.image_entries(&live.name));
+        let others = owners.filter(|owner| !is_helm(owner.manager()));
+        last_write_by_helm(&self.ownership) >= others.filter_map(Entry::time).max()
     }
 
     /// The field managers of one of Belay's annotations.

@@ -54,6 +54,8 @@ pub enum Meaning {
     TakeOwnership,
     /// Helm rolls back a failed upgrade.
     RollbackOnFailure,
+    /// Helm waits until the objects are ready.
+    Wait,
     NoHooks,
     Timeout,
     ForceConflicts,
@@ -218,8 +220,8 @@ pub const FLAGS: &[Flag] = &[
     value("values", ALL).short('f'),
     switch("verify", ALL),
     value("version", ALL),
-    optional("wait", ALL).only_in(HELM_4),
-    switch("wait", ALL).only_in(HELM_3),
+    optional("wait", ALL).only_in(HELM_4).means(Meaning::Wait),
+    switch("wait", ALL).only_in(HELM_3).means(Meaning::Wait),
     switch("wait-for-jobs", ALL),
     // Flags of only some commands.
     switch("hide-notes", APPLYING),

@@ -125,6 +125,8 @@ pub struct Invocation {
     pub has_output_dir: bool,
     /// `--rollback-on-failure`, or `--atomic` in Helm 3.
     pub rollback_on_failure: bool,
+    /// `--wait`, unless Helm is to wait only for hooks.
+    pub waits: bool,
     pub no_hooks: bool,
     /// `--timeout`, if it is in whole seconds.
     pub timeout: Option<belay_api::Duration>,

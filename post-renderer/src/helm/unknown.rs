@@ -51,12 +51,16 @@ fn readings(
     };
 
     let remaining_flags = remaining_flags.checked_sub(1)?;
-    let mut distinct = Vec::new();
+    let mut distinct: Vec<Invocation> = Vec::new();
     for flag in &UNKNOWN_FLAG_KINDS {
         let mut learned = learned.clone();
         learned.insert(name.clone(), flag);
         for reading in readings(args, &learned, remaining_flags)? {
-            if !distinct.contains(&reading) {
+            // `--wait` decides only about a hint, which is no reason to doubt a command line.
+            let is_known = distinct
+                .iter()
+                .any(|known| *known == Invocation { waits: known.waits, ..reading.clone() });
+            if !is_known {
                 distinct.push(reading);
             }
         }

@@ -72,11 +72,12 @@ fn run_steps<'i>(
     decisions.complete(&run, &related, report)?;
 
     let output = edit::apply(&run, manifest, &decisions, report)?;
-    check::check_output(&run, &reader, &related, &decisions, &output, report)?;
+    let avoided = check::check_output(&run, &reader, &related, &decisions, &output, report)?;
     refuse_if_strict(context, report)?;
 
     if let Some(connection) = &reader.connection {
-        write::carry_out(&run, connection, &decisions.writes, report).map_err(RunError::Write)?;
+        write::carry_out(&run, connection, &decisions.writes, avoided, report)
+            .map_err(RunError::Write)?;
     }
     Ok(output)
 }

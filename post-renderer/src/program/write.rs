@@ -1,16 +1,17 @@
 //! Step 5: makes `belay`'s own writes to the cluster, which prepare the workloads for Helm's.
 //!
-//! There are two, and neither restarts a pod. The annotation `helm-upgrade` lets a rollback of this
-//! upgrade keep the version that runs now. An edit of `managedFields` lets Helm change or remove
-//! what another field manager owns.
+//! None of them restarts a pod. The annotation `helm-upgrade` lets a rollback of this upgrade keep
+//! the version that runs now. Edits of `managedFields` lend an image to that rollback, or let Helm
+//! change or remove what another field manager owns.
 
 use belay_api::annotations::AnnotationKey;
-use belay_render_rules::{FetchError, handover};
+use belay_render_rules::{FetchError, handover, loan::Ledger};
 use serde_json::Value;
 
 use crate::{
-    cluster::{Cluster, concurrently},
+    cluster::{Cluster, WorkloadKey, concurrently},
     program::{
+        check::AvoidedConflict,
         decide::WorkloadPatches,
         process::error::WriteError,
         read::{Connection, Run},
@@ -25,10 +26,24 @@ pub(super) fn carry_out(
     run: &Run<'_>,
     Connection { cluster, runtime }: &Connection,
     writes: &[WorkloadPatches<'_>],
+    avoided: Vec<AvoidedConflict>,
     report: &mut Report,
 ) -> Result<(), WriteError> {
     // The step `decide` builds a mark only if Helm will write, so this needs no check of its own.
-    runtime.block_on(mark_upgrade(run, cluster, writes, report))?;
+    let marked = runtime.block_on(mark_upgrade(run, cluster, writes, report))?;
+
+    if run.context.is_writing() {
+        let lent = runtime.block_on(update_loans(run, cluster, writes, &marked, report));
+        for AvoidedConflict { workload, advice } in avoided {
+            if lent.contains(&&workload) {
+                continue;
+            }
+            if advice.is_harmful && run.context.cli.strict {
+                return Err(WriteError::Strict { warning: advice.sentence });
+            }
+            report.advise(advice);
+        }
+    }
 
     // Helm 4 rendered the input, but `belay` cannot see its process, so it cannot tell whether Helm
     // will write. `hand_over` then changes nothing, and gives the user the command instead.
@@ -45,23 +60,26 @@ pub(super) fn carry_out(
 }
 
 /// Writes the annotation `helm-upgrade`. A failure is only a warning, except with `--strict`.
-async fn mark_upgrade(
+/// Returns the workloads that have got it.
+async fn mark_upgrade<'a>(
     run: &Run<'_>,
     cluster: &Cluster,
-    writes: &[WorkloadPatches<'_>],
+    writes: &[WorkloadPatches<'a>],
     report: &mut Report,
-) -> Result<(), WriteError> {
+) -> Result<Vec<&'a WorkloadKey>, WriteError> {
     let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
     let marks = writes.iter().filter_map(|write| Some((write.key, write.mark.as_ref()?)));
     let requests = marks
         .map(async |(key, mark)| (key, cluster.annotate(key, &name, &mark.to_annotation()).await));
 
+    let mut marked = Vec::new();
     for (workload, result) in concurrently(requests).await {
         let Err(error) = result else {
             report.notes.push(format!(
                 "{workload}: belay wrote the annotation {name}, so that a rollback of this upgrade \
                  leaves the version that runs now"
             ));
+            marked.push(workload);
             continue;
         };
 
@@ -74,7 +92,65 @@ async fn mark_upgrade(
         }
         report.warn([warning]);
     }
-    Ok(())
+    Ok(marked)
+}
+
+/// Lends the images that a rollback of this upgrade would conflict on, and returns those that
+/// earlier upgrades have lent. Returns the workloads whose images are lent now.
+///
+/// A failure does not stop the upgrade. An image that stays lent does no harm to it.
+async fn update_loans<'a>(
+    run: &Run<'_>,
+    cluster: &Cluster,
+    writes: &[WorkloadPatches<'a>],
+    marked: &[&WorkloadKey],
+    report: &mut Report,
+) -> Vec<&'a WorkloadKey> {
+    let release_key = &run.context.cli.annotation_prefix.key(AnnotationKey::Release);
+    let requests = writes.iter().filter_map(|write| {
+        // Without the mark, the operator would take the rollback's older image for a choice.
+        let images = if marked.contains(&write.key) { &write.lent[..] } else { &[] };
+        if images.is_empty() && !write.has_earlier_loan {
+            return None;
+        }
+
+        let purpose = if images.is_empty() {
+            "the operator gets back the image that Helm had borrowed"
+        } else {
+            "Helm borrows the image from the operator, and can undo this upgrade"
+        };
+        let build_patch = move |live: &Value| {
+            let mut ledger = Ledger::with_images_returned(live, write.key.kind, release_key);
+            for image in images {
+                ledger.lend(image).map_err(|error| FetchError::Failed(error.to_string()))?;
+            }
+            Ok(ledger.into_patch())
+        };
+        Some(async move {
+            let result = edit_owners(run, cluster, write.key, purpose, build_patch).await;
+            (write.key, !images.is_empty(), result)
+        })
+    });
+
+    let mut lent = Vec::new();
+    for (key, is_lent, result) in concurrently(requests).await {
+        match result {
+            Ok(note) => {
+                report.notes.extend(note);
+                lent.extend(is_lent.then_some(key));
+            }
+            // The error's own message would ask for another upgrade.
+            Err(
+                WriteError::Read { purpose, cause, .. } | WriteError::Patch { purpose, cause, .. },
+            ) => {
+                report.notes.push(format!(
+                    "{key}: belay could not edit its managedFields, so that {purpose}: {cause}"
+                ));
+            }
+            Err(other) => report.notes.push(other.to_string()),
+        }
+    }
+    lent
 }
 
 /// Gives parts of a workload to another field manager. If `belay` cannot or may not do so, the
@@ -86,23 +162,37 @@ async fn hand_over(
     report: &mut Report,
 ) -> Result<(), WriteError> {
     let purposes: Vec<_> = parts.iter().map(ToString::to_string).collect();
-    let purpose = purposes.join(" and ");
+    let build_patch = |live: &Value| Ok(handover::patch(live, key.kind, parts, &run.settings));
+
+    report
+        .notes
+        .extend(edit_owners(run, cluster, key, &purposes.join(" and "), build_patch).await?);
+    Ok(())
+}
+
+/// Reads a workload again, and sends the JSON patch of its `managedFields` that `build_patch`
+/// returns. Returns a note for the report, unless nothing had to change.
+async fn edit_owners(
+    run: &Run<'_>,
+    cluster: &Cluster,
+    key: &WorkloadKey,
+    purpose: &str,
+    build_patch: impl Fn(&Value) -> Result<Vec<Value>, FetchError>,
+) -> Result<Option<String>, WriteError> {
+    let read_error =
+        |cause| WriteError::Read { workload: key.to_string(), purpose: purpose.to_owned(), cause };
 
     let mut last_version = None;
     let mut retries = 0;
     loop {
-        let workload = match cluster.read_workload(key, &run.context.cli.annotation_prefix).await {
-            Ok(workload) => workload,
-            Err(cause) => {
-                return Err(WriteError::Read { workload: key.to_string(), purpose, cause });
-            }
+        let read = cluster.read_workload(key, &run.context.cli.annotation_prefix).await;
+        let Some(live) = read.map_err(read_error)?.and_then(|workload| workload.whole_object())
+        else {
+            return Ok(None);
         };
-        let Some(live) = workload.and_then(|workload| workload.whole_object()) else {
-            return Ok(());
-        };
-        let operations = handover::patch(&live.value, key.kind, parts, &run.settings);
+        let operations = build_patch(&live.value).map_err(read_error)?;
         if operations.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
 
         let patch = Value::from(operations);
@@ -112,8 +202,7 @@ async fn hand_over(
             Err(FetchError::Failed("belay sees no Helm, and so changes nothing".to_owned()))
         };
         let Err(cause) = result else {
-            report.notes.push(format!("{key}: belay edited its managedFields, so that {purpose}"));
-            return Ok(());
+            return Ok(Some(format!("{key}: belay edited its managedFields, so that {purpose}")));
         };
 
         // The API server sorts `managedFields` by time, so any other write can move the entries and
@@ -127,6 +216,7 @@ async fn hand_over(
 
         if !run.context.is_writing() || retries == HANDOVER_RETRIES {
             let command = key.patch_command("json", &patch, &run.settings);
+            let purpose = purpose.to_owned();
             return Err(WriteError::Patch { workload: key.to_string(), purpose, cause, command });
         }
     }

@@ -5,7 +5,7 @@
 pub mod file;
 mod text;
 
-use belay_render_rules::{FieldDecision, ImageDecision};
+use belay_render_rules::{FieldDecision, ImageDecision, review::skew::Advice};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -191,6 +191,15 @@ impl Report {
                 self.notes.push(hint.clone());
                 self.hints.push(hint);
             }
+        }
+    }
+
+    /// Adds a warning if the advice is about a harm, and otherwise a hint.
+    pub fn advise(&mut self, Advice { is_harmful, sentence }: Advice) {
+        if is_harmful {
+            self.warn([sentence]);
+        } else {
+            self.hint([sentence]);
         }
     }
 

@@ -7,18 +7,20 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use belay_connect::{file::parse_objects, helm_record};
-use belay_ownership::FieldPath;
+use belay_ownership::{FieldPath, Ownership};
 use belay_render_rules::{
     history::{ChartChange, History},
+    loan::{Ledger, Loan},
     record::Record,
 };
-use belay_workload::UpgradeMark;
+use belay_workload::{UpgradeMark, WorkloadKind};
 use rstest::rstest;
 use serde_json::Value;
 
 const FIELD_COMMENTS: &str = include_str!("../../../tests/compatibility/helm/58a6917.json");
 const IMAGE_COMMENTS: &str = include_str!("../../../tests/compatibility/helm/2d0a3fd.json");
 const MARKED: &str = include_str!("../../../tests/compatibility/helm/528336a.json");
+const LENT: &str = include_str!("../../../tests/compatibility/helm/lent-image.json");
 
 const LEVEL: &str = r#".spec.template.spec.containers[name="app"].env[name="LEVEL"].value"#;
 
@@ -83,4 +85,20 @@ fn no_field_of_an_upgrades_mark_is_lost() {
     let deployment = object(MARKED, DEPLOYMENT);
     let stored = deployment["metadata"]["annotations"]["belay.dev/helm-upgrade"].as_str().unwrap();
     assert_eq!(UpgradeMark::parse(stored).unwrap().to_annotation(), stored);
+}
+
+#[test]
+fn a_lent_image_is_still_recognized_and_returned() {
+    let deployment = object(LENT, 0);
+    let path = FieldPath::image("containers", "app");
+    let image = path.value_in(&deployment).unwrap().as_str().unwrap();
+    let release = "belay.dev/release";
+
+    let lent = Ownership::from_value(&deployment["metadata"]["managedFields"]).unwrap();
+    assert!(!Loan::find(&lent, &path, image).unwrap().has_ended(release));
+
+    let ledger = Ledger::with_images_returned(&deployment, WorkloadKind::Deployment, release);
+    let returned = Ownership::from_value(&ledger.into_changed_entries().unwrap().into()).unwrap();
+    let owners = returned.at(&path).owners;
+    assert!(matches!(&owners[..], [only] if only.entry.manager() == "belay-operator"));
 }

@@ -8,8 +8,8 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _,
     annotations::{AnnotationKey, Mode},
 };
-use belay_ownership::{FieldPath, Operation, Ownership};
-use belay_workload::{AppliedContainers, is_setting, last_write_by_helm};
+use belay_ownership::{Entry, FieldPath, Operation, Ownership};
+use belay_workload::{AppliedContainers, is_setting, last_write_by_helm, loan::Loan};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -73,7 +73,7 @@ pub struct WorkloadFacts {
 pub struct ContainerState {
     #[serde(flatten)]
     pub live: LiveContainer,
-    /// The managers that own the image.
+    /// The managers that own the image. If it is lent to Helm, they include the operator.
     #[serde(rename = "heldBy")]
     pub owners: Vec<FieldOwner>,
 }
@@ -88,6 +88,16 @@ pub struct FieldOwner {
     /// When its `managedFields` entry last changed. The manager set the field no later than this.
     #[serde(default)]
     pub time: Option<Timestamp>,
+}
+
+impl From<Entry<'_>> for FieldOwner {
+    fn from(entry: Entry<'_>) -> Self {
+        Self {
+            manager: entry.manager().to_owned(),
+            applies: entry.operation() == Operation::Apply,
+            time: entry.time(),
+        }
+    }
 }
 
 impl FieldOwner {
@@ -157,7 +167,7 @@ impl WorkloadFacts {
             release_key,
         );
         let containers = live_containers.into_iter().map(|live| ContainerState {
-            owners: field_owners(&ownership, &object.kind.image_path(&live.name)),
+            owners: image_owners(&ownership, object.kind, &live, release_key),
             live,
         });
 
@@ -265,15 +275,23 @@ fn recover_pod_settings(
     true
 }
 
+/// An image that is lent to Helm is still the operator's, and counts as shared between the two.
+fn image_owners(
+    ownership: &Ownership,
+    kind: WorkloadKind,
+    container: &LiveContainer,
+    release_key: &str,
+) -> Vec<FieldOwner> {
+    let path = kind.image_path(&container.name);
+    let mut owners = field_owners(ownership, &path);
+    if let Some(loan) = Loan::find(ownership, &path, &container.image)
+        && !loan.has_ended(release_key)
+    {
+        owners.insert(0, loan.lender.into());
+    }
+    owners
+}
+
 fn field_owners(ownership: &Ownership, path: &FieldPath) -> Vec<FieldOwner> {
-    ownership
-        .at(path)
-        .owners
-        .iter()
-        .map(|owner| FieldOwner {
-            manager: owner.entry.manager().to_owned(),
-            applies: owner.entry.operation() == Operation::Apply,
-            time: owner.entry.time(),
-        })
-        .collect()
+    ownership.at(path).owners.iter().map(|owner| owner.entry.into()).collect()
 }

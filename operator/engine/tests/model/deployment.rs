@@ -176,7 +176,7 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             undo: None,
-            applied: AppliedContainers { owned, edited },
+            applied: AppliedContainers { owned, edited, has_loan_ended: false },
             helm_wrote: None,
             rollout: RolloutFacts {
                 max_unavailable: self.max_unavailable(),

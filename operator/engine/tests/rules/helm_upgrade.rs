@@ -4,7 +4,10 @@ use belay_api::{annotations::AnnotationKey, rollback::InitiatorType};
 use belay_workload::{UpgradeMark, UpgradeStart};
 use rstest::rstest;
 
-use crate::case::{Case, DAY, HOUR, at, image};
+use crate::{
+    act::applies,
+    case::{Case, DAY, HOUR, at, image},
+};
 
 use self::Event::{Accept, Helm, Replace, Update, Upgrade, Wait};
 
@@ -111,6 +114,22 @@ fn a_mark_restores_no_blocked_version() {
 
     play(&mut case, &[Helm("1.1.0"), Wait(HOUR)]);
     assert_eq!(case.live(), image("1.0.0"));
+}
+
+/// A rollback has ended the loan of 1.1.0, and Helm now owns that image. `events` came before.
+#[rstest]
+#[case::unchanged(&[], true)]
+#[case::chosen_again_through_helm(&[Helm("1.0.0"), Wait(100), Accept("1.1.0"), Helm("1.1.0")], false)]
+fn the_operator_takes_back_only_its_own_image(#[case] events: &[Event], #[case] expected: bool) {
+    let mut case = Case::moved(120, Some(60));
+    play(&mut case, events);
+    case.write("helm", true, &image("1.1.0"));
+    case.settle(0);
+    case.workload().applied.has_loan_ended = true;
+
+    let step = Vec::from_iter(case.plan().step);
+
+    assert_eq!(applies(&step), Vec::from_iter(expected.then(|| (image("1.1.0"), false))));
 }
 
 fn is_guard_open(case: &mut Case) -> bool {

@@ -6,15 +6,18 @@
 use belay_ownership::{FieldPath, Operation, Ownership};
 use serde::{Deserialize, Serialize};
 
-use crate::{ContainerName, LiveContainer, WorkloadKind, managers::writes_manifests};
+use crate::{ContainerName, LiveContainer, WorkloadKind, loan::Loan, managers::writes_manifests};
 
 /// The containers to which the operator last applied an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedContainers {
-    /// The containers whose image the operator still owns.
+    /// The containers whose image the operator still owns, or has only lent to Helm.
     pub owned: Vec<ContainerName>,
     /// The containers whose image a person has changed since.
     pub edited: Vec<ContainerName>,
+    /// Whether a Helm rollback has ended the loan of an image without changing that image.
+    #[serde(rename = "loanEnded", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_loan_ended: bool,
 }
 
 impl AppliedContainers {
@@ -35,11 +38,14 @@ impl AppliedContainers {
         let Some(operator_entry) = operator_entry else { return Self::default() };
 
         let mut applied = Self::default();
-        for LiveContainer { name, .. } in containers {
+        for LiveContainer { name, image: value } in containers {
             let image = kind.image_path(name);
+            let loan = Loan::find(ownership, &image, value);
+            applied.has_loan_ended |= loan.is_some_and(|loan| loan.has_ended(release_key));
+
             // When a person takes the image, the operator's entry still has the container. That
             // shows that the operator had updated it.
-            if operator_entry.has(&image) {
+            if operator_entry.has(&image) || loan.is_some() {
                 applied.owned.push(name.clone());
             } else if operator_entry.has(&kind.container_path(name))
                 && is_owned_by_person(ownership, &image)

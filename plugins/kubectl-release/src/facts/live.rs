@@ -15,6 +15,7 @@ use belay_engine::{
     workload::{AppliedContainers, ContainerChoice, WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
+use belay_render_rules::loan::{BORROWER, Loan, is_borrower, owners_after_return};
 use kube::{
     ResourceExt as _,
     api::{DynamicObject, TypeMeta},
@@ -61,8 +62,10 @@ pub struct LiveContainer {
     pub image: String,
     /// The image's version, as [`describe_version`] formats it.
     version: String,
-    /// The field managers that own the image.
+    /// The field managers that own the image. One that is lent to Helm counts as the operator's.
     pub owners: Vec<Identity>,
+    /// Whether the post-renderer has lent the image to Helm, so that Helm can undo its upgrade.
+    pub is_lent: bool,
 }
 
 /// Replica counts. Missing ones are 0.
@@ -96,9 +99,18 @@ impl LiveWorkload {
         );
         let mut containers = Vec::new();
         for container in pod_containers {
-            let owners = ownership.at(&workload.kind.image_path(&container.name)).owners;
+            let path = workload.kind.image_path(&container.name);
+            let mut owners: Vec<_> =
+                ownership.at(&path).owners.iter().map(|owner| owner.entry).collect();
+            let is_lent = owners.iter().any(|owner| is_borrower(owner.identity()))
+                && Loan::find(&ownership, &path, &container.image).is_some();
+            if is_lent {
+                owners = owners_after_return(&ownership, &path, &container.image);
+            }
+
             containers.push(LiveContainer {
-                owners: owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
+                owners: owners.iter().map(|owner| owner.identity().clone()).collect(),
+                is_lent,
                 version: describe_version(&container.image, source.as_ref()),
                 name: container.name,
                 image: container.image,
@@ -298,11 +310,13 @@ pub fn shorten_digest(digest: &str) -> String {
     }
 }
 
-/// Returns the manager that applied the `release` annotation, which only the operator does.
+/// Returns the manager that applied the `release` annotation, which only the operator does. Helm
+/// may share the annotation while an image is lent to it.
 fn operator_manager(ownership: &Ownership, release_key: &str) -> String {
     let field = ownership.at(&FieldPath::of_fields(["metadata", "annotations", release_key]));
     let mut owners = field.owners.iter().map(|owner| owner.entry.identity());
-    match owners.find(|owner| owner.operation() == Operation::Apply) {
+    match owners.find(|owner| owner.operation() == Operation::Apply && owner.manager() != BORROWER)
+    {
         Some(applier) => applier.manager().to_owned(),
         None => IMAGE_FIELD_MANAGER.to_owned(),
     }

@@ -1,7 +1,7 @@
 //! Tells the user about images that the chart changes and that `belay` overrides.
 //!
-//! People do what this message says, so it looks at the whole chart. An approval starts a version
-//! without the chart's hooks, and so it is not offered if one of them may migrate data.
+//! People do what this message says, so it looks at the whole chart. An approval or a `deploy`
+//! starts a version without the chart's hooks, so neither is offered if a hook may migrate data.
 
 use crate::{
     Settings,
@@ -95,17 +95,22 @@ impl Chart<'_> {
         unapproved: &[String],
         settings: &Settings,
     ) -> Option<String> {
-        if unapproved.is_empty() || !image.is_behind_chart() || !self.approval_skips_a_hook(image) {
+        if !self.update_skips_a_hook(image) {
             return image.describe_override(unapproved, settings);
         }
-        // Without the waiting versions, the warning advises `--accept-image`, which runs the hooks.
-        let warning = image.describe_override(&[], settings)?;
+
+        // The warning then advises only `--accept-image`, which runs the hooks.
+        let only_by_helm = KeptImage { can_deploy: false, ..image.clone() };
+        let warning = only_by_helm.describe_override(&[], settings)?;
+        if unapproved.is_empty() || !image.is_behind_chart() {
+            return Some(warning);
+        }
         Some(format!(
             "{warning}. Do not approve that version instead, which skips the chart's hooks"
         ))
     }
 
-    fn approval_skips_a_hook(self, image: &KeptImage) -> bool {
+    fn update_skips_a_hook(self, image: &KeptImage) -> bool {
         let workload = self.workloads.iter().find(|workload| workload.has_kept_image(image));
         workload.is_some_and(|workload| self.skipped_hook_hint(workload).is_some())
     }
@@ -165,6 +170,7 @@ mod tests {
             chart: workload.containers[0].image.clone(),
             live: workload.containers[0].image.replace("4.5", "4.2"),
             target: Some(workload.name.clone()),
+            can_deploy: true,
             group: workload.settings.get("group").cloned(),
             change: ChartChange::Yes,
             chart_tag: ChartTag::Untried,
@@ -182,5 +188,6 @@ mod tests {
         };
         assert!(line.contains(words), "{line}");
         assert_ne!(line.contains("release approve"), line.contains("--accept-image"), "{line}");
+        assert!(!line.contains("release deploy"), "{line}");
     }
 }

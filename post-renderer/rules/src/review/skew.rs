@@ -248,6 +248,7 @@ mod tests {
             chart: workloads[0].containers[0].image.clone(),
             live: "r.example/till:4.2".to_owned(),
             target: Some("web".to_owned()),
+            can_deploy: false,
             group: None,
             change: ChartChange::Yes,
             chart_tag: ChartTag::Untried,

@@ -180,6 +180,7 @@ impl<'a> InvocationBuilder<'a> {
             Meaning::ForceReplace => invocation.force_replace = is_on,
             Meaning::TakeOwnership => invocation.take_ownership = is_on,
             Meaning::RollbackOnFailure => invocation.rollback_on_failure = is_on,
+            Meaning::Wait => invocation.waits = is_on && !matches!(text, "false" | "hookOnly"),
             Meaning::ForceConflicts => invocation.force_conflicts = is_on,
             Meaning::IsUpgrade => invocation.is_upgrade = is_on,
             Meaning::OutputDir => invocation.has_output_dir = !text.is_empty(),

@@ -33,7 +33,7 @@ fn every_flag_sets_its_own_field() {
          --kube-as-user deployer --kube-as-group ops --kube-tls-server-name kube.example.com \
          --kube-insecure-skip-tls-verify --server-side false --dry-run=server --install \
          --force-replace --force-conflicts --take-ownership --rollback-on-failure --reuse-values \
-         --create-namespace --post-renderer belay --timeout 10m0s",
+         --create-namespace --post-renderer belay --timeout 10m0s --wait",
     );
     let expected = Invocation {
         has_output_dir: false,
@@ -72,6 +72,7 @@ fn every_flag_sets_its_own_field() {
         take_ownership: true,
         is_upgrade: false,
         rollback_on_failure: true,
+        waits: true,
         post_renderer: Some("belay".to_owned()),
         no_hooks: false,
         timeout: Some(belay_api::Duration::from_secs(600)),

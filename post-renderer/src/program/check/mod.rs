@@ -5,9 +5,13 @@ mod record_size;
 mod replacement;
 mod review;
 mod rollback;
+mod rollout;
 mod validate;
 
-pub(super) use self::{rollback::describe_deletion_of_all, validate::give_up_invalid_values};
+pub(super) use self::{
+    rollback::{AvoidedConflict, describe_deletion_of_all},
+    validate::give_up_invalid_values,
+};
 use crate::{
     program::{
         decide::Decisions,
@@ -17,7 +21,8 @@ use crate::{
     report::Report,
 };
 
-/// Runs the checks that need the edited manifests. Most of them only warn.
+/// Runs the checks that need the edited manifests. Most of them only warn. Returns what to say
+/// if an image cannot be lent after all.
 pub(super) fn check_output(
     run: &Run<'_>,
     reader: &Reader,
@@ -25,8 +30,8 @@ pub(super) fn check_output(
     decisions: &Decisions<'_>,
     output: &[u8],
     report: &mut Report,
-) -> Result<(), RunError> {
-    rollback::RollbackCheck { run, reader, decisions }.check(output, report)?;
+) -> Result<Vec<AvoidedConflict>, RunError> {
+    let avoided = rollback::RollbackCheck { run, reader, decisions }.check(output, report)?;
     report.warn(record_size::find_warning(run.observed, &decisions.fields, output));
     // Only Helm 4 cuts the last newline off a document before it runs a post-renderer.
     if run.is_helm_4 {
@@ -34,5 +39,6 @@ pub(super) fn check_output(
     }
     report.warn(replacement::find_warnings(run));
     review::review_chart(run, related, decisions, report);
-    Ok(())
+    report.hint(rollout::find_hints(run, decisions));
+    Ok(avoided)
 }

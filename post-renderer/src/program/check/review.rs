@@ -7,7 +7,7 @@ use belay_connect::file;
 use belay_render_rules::{
     chart::{Chart, ChartWorkload, Runs, images_in},
     kept::{self, KeptImage},
-    review::skew::{self, Advice},
+    review::skew,
 };
 use belay_workload::{LiveContainer, is_setting};
 use memchr::memmem::Finder;
@@ -72,12 +72,8 @@ pub(super) fn review_chart(
     let earlier_workloads =
         || if mentions_belay { deployed_workloads(run, &workloads) } else { workloads.clone() };
     advice.extend(chart.build_advice(kept, overrides, earlier_workloads));
-    for Advice { is_harmful, sentence } in advice {
-        if is_harmful {
-            report.warn([sentence]);
-        } else {
-            report.hint([sentence]);
-        }
+    for advice in advice {
+        report.advise(advice);
     }
     report.hint(describe_acceptances(run, decisions, chart));
 }

@@ -4,6 +4,9 @@
 //! A rollback runs no post-renderer, so it can fail on a revision from which `belay` has stripped
 //! fields. That is a warning, unless Helm is about to roll back by itself on failure. Then the
 //! upgrade is refused.
+//!
+//! A rollback to a revision with an older image conflicts with the operator, unless `belay` lends
+//! that image to Helm. Where it cannot, it names the flag that the rollback needs.
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
@@ -13,6 +16,7 @@ use belay_render_rules::{
     jobs,
     kept::KeptImage,
     record::Record,
+    review::skew::Advice,
     rollback::{self, Danger, LeftBehind, ReplacedImage, Upgrade},
 };
 use belay_workload::WorkloadKind;
@@ -20,8 +24,8 @@ use memchr::memmem::Finder;
 use serde_json::json;
 
 use crate::{
-    cluster::{FetchedObject, ObjectRef},
-    helm::Command,
+    cluster::{FetchedObject, ObjectRef, WorkloadKey},
+    helm::{Command, ServerSide},
     program::{
         decide::Decisions,
         process::error::RunError,
@@ -35,6 +39,13 @@ use crate::{
 /// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
 const ROLLBACK_CHECK_MANAGER: &str = "belay-rollback-check";
 
+/// A conflict that a rollback would meet, were it not for a loan that `belay` has yet to write.
+pub(crate) struct AvoidedConflict {
+    pub(crate) workload: WorkloadKey,
+    /// What to tell the user if that write fails.
+    pub(crate) advice: Advice,
+}
+
 pub(super) struct RollbackCheck<'a> {
     pub(super) run: &'a Run<'a>,
     pub(super) reader: &'a Reader,
@@ -43,7 +54,11 @@ pub(super) struct RollbackCheck<'a> {
 
 impl RollbackCheck<'_> {
     /// Checks the upgrade to `output`, which is what Helm is about to apply.
-    pub(super) fn check(&self, output: &[u8], report: &mut Report) -> Result<(), RunError> {
+    pub(super) fn check(
+        &self,
+        output: &[u8],
+        report: &mut Report,
+    ) -> Result<Vec<AvoidedConflict>, RunError> {
         let Run { context, observed, revisions, settings, is_helm_4, .. } = self.run;
         let helm = context.parent.helm();
         // If no Helm is visible, the command is unknown. Input from Helm 4 is checked anyway,
@@ -53,7 +68,7 @@ impl RollbackCheck<'_> {
             None => *is_helm_4 && self.reader.connection.is_some(),
         };
         if !may_be_an_upgrade || context.cli.offline || context.cli.live.is_some() {
-            return Ok(());
+            return Ok(Vec::new());
         }
 
         let rolls_back_on_failure = self.rolls_back_on_failure();
@@ -72,7 +87,7 @@ impl RollbackCheck<'_> {
                         "whether a rollback of this upgrade would work is unknown: {why}"
                     )]);
                 }
-                return Ok(());
+                return Ok(Vec::new());
             }
         };
 
@@ -97,16 +112,8 @@ impl RollbackCheck<'_> {
         }
 
         self.check_stripped(history, &stripped, output, report)?;
-        for previous in deployed {
-            let Some(outdated) = self.find_outdated_image(previous) else { continue };
-            if rolls_back_on_failure {
-                self.check_automatic_rollback(previous, outdated, report);
-            } else if self.would_conflict() && outdated.target.is_some() {
-                report.hint([rollback::how_to_undo_despite_conflict(previous.record(), settings)]);
-                break;
-            }
-        }
-        Ok(())
+        let objects = deployed.into_iter();
+        Ok(objects.filter_map(|previous| self.check_outdated_image(previous, report)).collect())
     }
 
     /// Whether Helm rolls back by itself if the upgrade fails.
@@ -251,51 +258,118 @@ impl RollbackCheck<'_> {
         })
     }
 
-    /// Whether Helm, with this run's flags, fails on an image that the operator owns.
-    fn would_conflict(&self) -> bool {
-        self.run.settings.apply == ApplyMode::ServerSide && !self.run.settings.force_conflicts
-    }
-
-    /// Warns of an outdated image, unless Helm can write it and the operator then repairs that.
-    fn check_automatic_rollback(
+    /// Warns of an outdated image in the revision, unless Helm can write it and the operator then
+    /// repairs that.
+    fn check_outdated_image(
         &self,
         previous: PreviousObject<'_>,
-        outdated: &KeptImage,
         report: &mut Report,
-    ) {
-        let workload = outdated.workload_name();
+    ) -> Option<AvoidedConflict> {
+        let outdated = self.find_outdated_image(previous)?;
         let annotations = &previous.object()["metadata"]["annotations"];
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
         // The operator puts the running version back only on a workload that it follows, either
         // after this upgrade or with the annotations that the rollback restores.
         let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
+        if self.rolls_back_on_failure() && !is_repaired {
+            let harm =
+                "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)";
+            report.warn([describe_automatic_rollback(previous, outdated, harm)]);
+            return None;
+        }
 
-        let harm = if !is_repaired {
-            "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)"
-        } else if self.would_conflict() {
-            "conflict and leave the new values live. Add --force-conflicts: the rollback then \
-             works, and the operator puts the image right"
-        } else {
-            let answer = self.try_stored_image(previous, outdated);
-            if let Some(Err(FetchError::Forbidden(why))) = &answer {
-                report.hint([format!(
-                    "{workload}: belay could not check whether a rollback would work, because this \
-                     account lacks a permission: {why}"
-                )]);
+        let mut avoided = None;
+        if let Some(workload) = self.find_conflict(previous, outdated) {
+            let advice = self.describe_conflict(previous, outdated)?;
+            let mut writes = self.decisions.writes.iter();
+            if !writes.any(|write| write.key == workload && !write.lent.is_empty()) {
+                report.advise(advice);
+                return None;
             }
-            if answer != Some(Ok(false)) {
-                return;
-            }
-            "be refused by an admission policy, such as helmGuard=deny, and leave the new values \
-             live. Install Belay's chart with helmGuard=keep, or make this upgrade without \
-             --rollback-on-failure (--atomic)"
-        };
-        report.warn([format!(
-            "Helm rolls back on failure, without belay: revision {} has another image for \
-             {workload}, so that rollback would {harm}",
-            previous.record().revision
-        )]);
+            avoided = Some(AvoidedConflict { workload: workload.clone(), advice });
+        }
+
+        if self.rolls_back_on_failure() {
+            self.check_admission(previous, outdated, report);
+        }
+        avoided
     }
+
+    /// Returns the workload if the rollback, with this run's flags, would conflict on its image.
+    fn find_conflict(
+        &self,
+        previous: PreviousObject<'_>,
+        outdated: &KeptImage,
+    ) -> Option<&WorkloadKey> {
+        let Run { context, settings, .. } = self.run;
+        let is_client_side = context.parent.helm().is_some_and(|helm| {
+            helm.rollback_on_failure && helm.server_side == Some(ServerSide::False)
+        });
+        if settings.force_conflicts || is_client_side {
+            return None;
+        }
+
+        let name = outdated.workload_name();
+        let pod = self.decisions.pods.iter().find(|pod| pod.workload.to_string() == name)?;
+        let conflicts = pod.rollback_conflicts(self.run, previous);
+        if conflicts.is_empty() { None } else { pod.workload.key.as_ref() }
+    }
+
+    /// Says how to get a rollback past the conflict.
+    fn describe_conflict(
+        &self,
+        previous: PreviousObject<'_>,
+        outdated: &KeptImage,
+    ) -> Option<Advice> {
+        if self.rolls_back_on_failure() {
+            let harm = "conflict and leave the new values live. Add --force-conflicts: the \
+                        rollback then works, and the operator puts the image right";
+            let sentence = describe_automatic_rollback(previous, outdated, harm);
+            return Some(Advice { is_harmful: true, sentence });
+        }
+
+        // Nobody would put back an image that Belay does not follow.
+        outdated.target.as_ref()?;
+        let sentence =
+            rollback::how_to_undo_despite_conflict(previous.record(), &self.run.settings);
+        Some(Advice { is_harmful: false, sentence })
+    }
+
+    /// Warns if the API server would refuse the outdated image in an automatic rollback.
+    fn check_admission(
+        &self,
+        previous: PreviousObject<'_>,
+        outdated: &KeptImage,
+        report: &mut Report,
+    ) {
+        match self.try_stored_image(previous, outdated) {
+            Some(Ok(false)) => {
+                let harm = "be refused by an admission policy, such as helmGuard=deny, and leave \
+                            the new values live. Install Belay's chart with helmGuard=keep, or \
+                            make this upgrade without --rollback-on-failure (--atomic)";
+                report.warn([describe_automatic_rollback(previous, outdated, harm)]);
+            }
+            Some(Err(FetchError::Forbidden(why))) => report.hint([format!(
+                "{}: belay could not check whether a rollback would work, because this account \
+                 lacks a permission: {why}",
+                outdated.workload_name()
+            )]),
+            _ => {}
+        }
+    }
+}
+
+fn describe_automatic_rollback(
+    previous: PreviousObject<'_>,
+    outdated: &KeptImage,
+    harm: &str,
+) -> String {
+    format!(
+        "Helm rolls back on failure, without belay: revision {} has another image for {}, so that \
+         rollback would {harm}",
+        previous.record().revision,
+        outdated.workload_name(),
+    )
 }
 
 /// Says why a rollback would fail after an upgrade to a chart that renders nothing, if it would.

@@ -100,6 +100,10 @@ impl DecidedField {
         self.verdict.decision == FieldDecision::Strip || self.keeps_another_value()
     }
 
+    pub(super) fn hint(&self) -> Option<String> {
+        Some(format!("{} {}", self.object_name(), self.verdict.hint.as_ref()?))
+    }
+
     pub(super) fn warnings(&self, settings: &Settings) -> Vec<String> {
         self.verdict.format_warnings(self.object_name(), settings)
     }

@@ -9,6 +9,7 @@ mod annotations;
 mod change;
 mod fields;
 mod images;
+mod loans;
 mod reporting;
 mod writes;
 
@@ -94,6 +95,7 @@ impl<'a> Decisions<'a> {
             }
         }
         report.warn(self.fields.iter().flat_map(|field| field.warnings(&run.settings)));
+        report.hint(self.fields.iter().filter_map(DecidedField::hint));
 
         // A Job's image has a warning of its own, and must not count among the kept images. So the
         // verdicts about Jobs, which alone name a container, are merged only after those are

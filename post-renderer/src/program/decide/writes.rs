@@ -1,25 +1,23 @@
 //! Decides what `belay` itself writes to each live workload, before Helm does.
 //!
-//! There are two kinds of write. The *mark* is an annotation that tells the operator which images
-//! this upgrade or its rollback may write. A *handover* gives a part of the workload to another
-//! field manager.
+//! There are three kinds of write. The *mark* is an annotation that tells the operator which images
+//! this upgrade or its rollback may write. A *loan* lets that rollback change an image of the
+//! operator's. A *handover* gives a part of the workload to another field manager.
 
-use belay_api::{
-    NamedValue as _,
-    annotations::{AnnotationKey, Mode},
-};
+use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     ApplyMode, ImageDecision, Owner,
     by_hand::Effect,
     handover::HandedPart,
     jobs,
     kept::Following,
+    loan::LentImage,
     mark::{FollowedImage, WorkloadUpgrade},
 };
 use belay_workload::{ContainerName, UpgradeMark, last_write_by_helm};
 use serde_json::json;
 
-use super::PodVerdicts;
+use super::{PodVerdicts, loans};
 use crate::{
     cluster::{LiveWorkload, WorkloadKey},
     program::read::{Run, Workload},
@@ -32,6 +30,10 @@ pub(crate) struct WorkloadPatches<'a> {
     pub(crate) key: &'a WorkloadKey,
     /// The annotation `helm-upgrade`.
     pub(crate) mark: Option<UpgradeMark>,
+    /// The images that Helm borrows for this upgrade.
+    pub(crate) lent: Vec<LentImage>,
+    /// Whether an earlier upgrade has lent images. Those that are not in `lent` are returned.
+    pub(crate) has_earlier_loan: bool,
     /// What gets another field manager.
     pub(crate) parts: Vec<HandedPart>,
 }
@@ -59,7 +61,8 @@ pub(super) fn decide<'a>(
             let name = run.context.cli.annotation_prefix.key(AnnotationKey::HelmUpgrade);
             parts.push(HandedPart::Mark(name));
         }
-        writes.push(WorkloadPatches { key, mark, parts });
+        let lent = loans::images_to_lend(run, pod, live);
+        writes.push(WorkloadPatches { key, mark, lent, has_earlier_loan: live.has_loan(), parts });
     }
     writes
 }
@@ -68,7 +71,7 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
     let workload = pod.workload;
     let has = |key| live.annotation(key).is_some();
     let is_followed = has(AnnotationKey::Repo) || has(AnnotationKey::Release);
-    if !is_followed || live.annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str()) {
+    if !is_followed || live.is_only_observed() {
         return None;
     }
 

@@ -15,8 +15,8 @@ use belay_render_rules::{
     kept::Following,
 };
 use belay_workload::{
-    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, image::ImageRef, is_helm,
-    is_interactive_tool,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, annotations::Source,
+    image::ImageRef, is_helm, is_interactive_tool,
 };
 use serde_json::json;
 
@@ -99,7 +99,7 @@ impl<'a> Workload<'a> {
 
         // `edited` stays empty, because a person's edit of an image is not in the chart.
         let owned = self.live().map(|live| live.applied().owned).unwrap_or_default();
-        let applied = AppliedContainers { owned, edited: Vec::new() };
+        let applied = AppliedContainers { owned, ..AppliedContainers::default() };
         ContainerChoice::from_annotations(|key| self.upcoming_annotation(key))
             .possibly_followed(&pod, &applied)
     }
@@ -228,6 +228,12 @@ impl<'a> Workload<'a> {
     /// Whether the operator will only report versions after this upgrade, and deploy none.
     pub(crate) fn is_only_observed(&self) -> bool {
         self.upcoming_annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
+    }
+
+    /// Whether it follows the digests of one tag, such as `main`, after this upgrade.
+    pub(crate) fn follows_fixed_tag(&self) -> bool {
+        let repo = self.upcoming_annotation(AnnotationKey::Repo).unwrap_or_default();
+        repo.parse::<Source>().is_ok_and(|source| source.fixed_tag().is_some())
     }
 
     /// The settings of the live workload that the manifest lacks, and that outlast the upgrade.

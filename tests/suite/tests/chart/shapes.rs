@@ -14,10 +14,7 @@ impl Story {
         let words = format!("upgrade web CHART BELAY --reuse-values {flags}");
         let ended = self.helm(words.trim_end()).await?;
         ensure!(ended.status.success(), "{ended:?}");
-        let lines = ended
-            .stderr
-            .lines()
-            .filter(|line| line.starts_with("belay: ") && !line.contains("to undo this upgrade"));
+        let lines = ended.stderr.lines().filter(|line| line.starts_with("belay: "));
         Ok(lines.collect::<Vec<_>>().join("\n"))
     }
 

@@ -8,6 +8,7 @@ use rstest::rstest;
 use crate::story::{Story, Way};
 
 const ACCEPT: &str = "--post-renderer-args=--accept-image";
+const STRICT: &str = "--post-renderer-args=--strict";
 
 impl Story {
     async fn says(&self, words: &str) -> Result<String> {
@@ -111,6 +112,85 @@ async fn exhaustive_undoing_an_upgrade_in_a_container_leaves_the_version_that_ra
 ) -> Result<()> {
     let story = Story::start("accidents", way, "warn").await?;
     every_undo_leaves_the_version(story.in_a_container()).await
+}
+
+/// `hook` is a value that gives the chart a pre-upgrade hook, with which `belay` strips no image.
+#[rstest]
+#[case::stripped("")]
+#[case::exhaustive_preserved(",hook=true")]
+#[tokio::test(flavor = "multi_thread")]
+async fn helm_4_undoes_an_upgrade_without_a_flag(#[case] hook: &str) -> Result<()> {
+    let story = Story::start("accidents", Way::Unforced, "warn").await?;
+    let upgrade = format!("upgrade web CHART BELAY {STRICT} --set=motd=new{hook}");
+
+    for tag in ["1.0.1", "1.0.2"] {
+        story.update(tag).await?;
+        assert_eq!(story.says(&upgrade).await?, "");
+        story.rests_on(tag).await?;
+        story.says("rollback web").await?;
+        story.rests_on(tag).await?;
+        story.has_motd("first").await?;
+    }
+
+    let failed = story.helm(&format!("{upgrade},fails=post-upgrade --atomic")).await?;
+    ensure!(failed.stderr.contains("has been rolled back"), "{failed:?}");
+    story.rests_on("1.0.2").await?;
+    story.has_motd("first").await
+}
+
+#[rstest]
+#[case::stripped("")]
+#[case::exhaustive_preserved("--set=hook=true")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forgotten_post_renderer_conflicts_on_a_lent_image_and_again_after_its_rollback(
+    #[case] hook: &str,
+) -> Result<()> {
+    let story = Story::start("accidents", Way::Unforced, "warn").await?;
+    story.update("1.0.1").await?;
+    story.says(format!("upgrade web CHART BELAY {hook}").trim_end()).await?;
+
+    for owner in ["helm", "belay-operator"] {
+        let forgotten = story.helm("upgrade web CHART --atomic").await?;
+        ensure!(forgotten.stderr.contains(&format!("conflict with \"{owner}\"")), "{forgotten:?}");
+        ensure!(forgotten.stderr.contains("has been rolled back"), "{forgotten:?}");
+
+        let look = || async {
+            let owners = story.plugin("owners deploy/web --path image").await?;
+            ensure!(owners.lines().any(|line| line.starts_with("belay-operator")), "{owners}");
+            Ok(())
+        };
+        story.bed.wait("the operator to take the image back", look).await?;
+    }
+    story.rests_on("1.0.1").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lent_image_is_explained_updated_and_left_like_any_other() -> Result<()> {
+    let story = Story::start("accidents", Way::Unforced, "warn").await?;
+    let lend = "upgrade web CHART BELAY --post-renderer-args=--mode=preserve";
+    story.update("1.0.1").await?;
+    story.says("upgrade web CHART BELAY").await?;
+
+    let status = story.plugin("status web").await?;
+    ensure!(status.contains("owner: belay-operator (lent to Helm"), "{status}");
+    let owners = story.plugin("owners deploy/web --path image --expect belay-operator").await?;
+    ensure!(owners.contains("lent by belay-operator") && !owners.contains("nested"), "{owners}");
+    let doctor = story.plugin("doctor web").await?;
+    ensure!(doctor.contains("is lent to Helm") && !doctor.contains("overwritten"), "{doctor}");
+
+    story.update("1.0.2").await?;
+    for _ in 0..2 {
+        story.says(lend).await?;
+        story.plugin("rollback web --yes --wait").await?;
+    }
+    story.runs("1.0.0").await?;
+
+    story.says(lend).await?;
+    ensure!(story.plugin("status web").await?.contains("lent to Helm"));
+    story.plugin("leave web --yes").await?;
+    story.says("upgrade web CHART --set=range=,tag=1.0.2").await?;
+    assert_eq!(story.bed.live("web").await?, story.bed.image("1.0.2"));
+    Ok(())
 }
 
 #[rstest]

@@ -23,7 +23,9 @@ use crate::{
 };
 
 const WARNING: &str = "belay: Deployment shop/web: the chart's version 2.0.0 is overridden by the live \
-    1.4.2. To run the chart's image, upgrade once with `--post-renderer-args=--accept-image`\n";
+    1.4.2. To run the chart's image, use `kubectl release deploy web 2.0.0 -n shop`, which rolls \
+    back if it fails. If it needs this upgrade's values, upgrade once with \
+    `--post-renderer-args=--accept-image`\n";
 
 /// A shell with Helm's name. It takes the command `template` for a script, which runs `belay` on a
 /// chart whose tag is too high.

@@ -16,8 +16,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Server, Silent,
-            Upgrade, Warns,
+            self, Apply, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Server,
+            Silent, Upgrade, Warns,
         },
         tell,
     },
@@ -71,13 +71,7 @@ const JOBS: Chart = (TEMPLATE, "jobs {.items[*].spec..image}");
 /// The operator's write.
 macro_rules! update {
     ($app:literal $(, $side:literal)?) => {
-        Kubectl(concat!(
-            r#"patch deployment/scale --field-manager=belay-operator -p {"metadata":{"annotations":{"belay.dev/release":"r"}},"#,
-            r#""spec":{"template":{"spec":{"containers":["#,
-            r#"{"name":"app","image":"scale:"#, $app, r#""}"#,
-            $(r#",{"name":"side","image":"scale:"#, $side, r#""}"#,)?
-            "]}}}}"
-        ))
+        Apply("scale", &[concat!("app=scale:", $app) $(, concat!("side=scale:", $side))?])
     };
 }
 const UPDATE: Step = update!("7.4.0");
@@ -122,7 +116,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 #[rstest]
 #[case::a_lower_tag(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0", STRICT, "scale:7.4.0"), Silent,
-    Upgrade("7.3.2", STRICT, "scale:7.4.0"), Silent,
+    Upgrade("7.3.2", STRICT, "scale:7.4.0"), Warns("7.3.2 is overridden by the live 7.4.0 (belay cannot read the Releases"),
     Fails("7.0.2", STRICT, "scale:7.4.0"), Warns("--strict refuses"),
     Upgrade("7.0.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
     Upgrade("7.0.2", ACCEPT, "scale:7.0.2"), Upgrade("7.0.2", STRICT, "scale:7.0.2"), Silent,
@@ -174,6 +168,12 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("7.1.0", DEFAULT, ""), UPDATE, Upgrade("7.1.0 job", DEFAULT, "scale:7.4.0"), Silent,
     Conflicts("7.1.0 job free", DEFAULT, "scale:7.4.0"), Upgrade("7.1.0 job gone", DEFAULT, "scale:7.4.0"),
     Upgrade("7.1.0 job gone", DEFAULT, "scale:7.4.0"), Silent,
+])]
+#[case::a_job_keeps_its_old_image(JOBS, &[
+    Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0 job", STRICT, "scale:7.1.0"), Silent,
+    Upgrade("7.4.0 job", STRICT, "scale:7.1.0"), Warns("it runs again with that old image"),
+    Upgrade("7.4.0 job", STRICT, "scale:7.1.0"), Silent,
+    Kubectl("delete job/schema"), Upgrade("7.4.0 job", STRICT, "scale:7.4.0"), Silent,
 ])]
 #[case::exhaustive_a_hook_deletes_a_job(JOBS, &[
     Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Hooked("8.0.0 job", DEFAULT, "delete job/schema", "scale:7.4.0"),

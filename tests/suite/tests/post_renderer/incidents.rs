@@ -10,8 +10,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Client, Conflicts, Doctor, Fails, Helm, Hooked, In, Kubectl, Live, Name, Paste,
-            Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns,
+            self, Apply, Client, Conflicts, Doctor, Fails, Helm, Hooked, In, Kubectl, Live, Name,
+            Paste, Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns,
         },
         tell,
     },
@@ -59,8 +59,7 @@ spec:
 "#,
     "deployments {.items[*].metadata.name}/{.items[*].spec.replicas}/{.items[*].spec..image}",
 );
-const UPDATE: Step =
-    Kubectl("set image deployment/kiosk app=kiosk:1.6.0 --field-manager=belay-operator");
+const UPDATE: Step = Apply("kiosk", &["app=kiosk:1.6.0"]);
 const SCALE_TO_7: Step = Kubectl(
     r#"patch deployment/kiosk --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#,
 );
@@ -88,9 +87,9 @@ spec:
 ",
     "deployment/kiosk {.spec..image}",
 );
-const PIN: Step = Kubectl(
-    "set image deployment/kiosk --field-manager=belay-operator \
-     app=kiosk:main@sha256:4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b",
+const PIN: Step = Apply(
+    "kiosk",
+    &["app=kiosk:main@sha256:4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b"],
 );
 const PINNED: &str =
     "kiosk:main@sha256:4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b4f1c9a2b";

@@ -17,6 +17,7 @@ mod hostile_input;
 mod incidents;
 mod lifetime;
 mod live_file;
+mod loans;
 mod place;
 mod plugin;
 mod refusals;

@@ -4,11 +4,17 @@ use std::{fs, future::pending};
 
 use anyhow::Result;
 use belay_components::Binary;
-use belay_suite::helms::{Major, WEB};
+use belay_ownership::{FieldPath, Ownership};
+use belay_suite::helms::{Major, OPERATOR, WEB};
 use belay_testkit::{
     Cluster,
     cluster::Options,
     tool::{Finished, Tool},
+};
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::{
+    Api, ResourceExt as _,
+    api::{Patch, PatchParams},
 };
 use serde_json::json;
 use tempfile::TempDir;
@@ -26,13 +32,9 @@ metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-del
 spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: 'tools:1'}]}
 ";
 
-/// The lines that `belay` wrote to Helm's standard error, apart from the command for a rollback.
+/// The lines that `belay` wrote to Helm's standard error.
 pub(crate) fn alerts(ended: &Finished) -> Vec<&str> {
-    ended
-        .stderr
-        .lines()
-        .filter(|line| line.starts_with("belay:") && !line.contains("to undo this upgrade"))
-        .collect()
+    ended.stderr.lines().filter(|line| line.starts_with("belay:")).collect()
 }
 
 /// How Helm applies.
@@ -124,6 +126,36 @@ impl Release {
             ended = helm.run() => Ok(ended?),
             failed = hook => failed,
         }
+    }
+
+    /// Writes images to a Deployment as the operator does. Each is `CONTAINER=IMAGE`.
+    pub(crate) async fn apply_as_operator(&self, name: &str, images: &[&str]) -> Result<()> {
+        let pairs = images.iter().filter_map(|text| text.split_once('='));
+        let containers: Vec<_> =
+            pairs.map(|(name, image)| json!({ "name": name, "image": image })).collect();
+        let patch = Patch::Apply(json!({
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "metadata": { "name": name, "annotations": { "belay.dev/release": "r" } },
+            "spec": { "template": { "spec": { "containers": containers } } },
+        }));
+
+        let api: Api<Deployment> = Api::namespaced(self.cluster.admin()?, &self.namespace);
+        api.patch(name, &PatchParams::apply(OPERATOR).force(), &patch).await?;
+        Ok(())
+    }
+
+    /// The owners of the image of a Deployment's container `app`, such as `helm/Apply`.
+    pub(crate) async fn image_owners(&self, name: &str) -> Result<String> {
+        let api: Api<Deployment> = Api::namespaced(self.cluster.admin()?, &self.namespace);
+        let ownership = Ownership::decode(api.get(name).await?.managed_fields());
+
+        let owners = ownership.at(&FieldPath::image("containers", "app")).owners;
+        let names: Vec<_> = owners
+            .iter()
+            .map(|owner| format!("{}/{}", owner.entry.manager(), owner.entry.operation()))
+            .collect();
+        Ok(names.join(" "))
     }
 
     pub(crate) async fn kubectl(&self, words: &str) -> Result<String> {

@@ -3,7 +3,7 @@
 //! A container's state is one string. `1.1.0 by belay-operator/A, stored none` gives the live
 //! image, the managers that own it, each with the first letter of its operation, and the image in
 //! the manifest that Helm stored. After each run of Helm, whatever a story does not mention must be
-//! unchanged.
+//! unchanged. An image that is lent to Helm counts as the operator's.
 
 use anyhow::{Context as _, Result};
 use belay_testkit::exhaustive;
@@ -25,6 +25,14 @@ use crate::{
 const MODES: [Mode; 5] = [Helm3, ClientSide, Helm3ThenHelm4, ServerSide, Migrated];
 const INSTALL: Step = In(&MODES, &[Run("install"), Decides(Web, "pass")]);
 const UPDATE: Step = Operator(Web, "1.1.0");
+/// The update after the first upgrade. It needs force only where that upgrade has lent the image.
+const UPDATE_AGAIN: Step = In(
+    &MODES,
+    &[
+        In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Unforced("1.2.0")]),
+        In(&[ServerSide], &[Operator(Web, "1.2.0")]),
+    ],
+);
 
 /// CI plays each story in the mode that its case names, and the exhaustive tests play the other
 /// four.
@@ -44,11 +52,11 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
 ])]
-// The operator owns the image, and the chart still has the old one. The operator needs no force.
+// The operator owns the image, and the chart still has the old one.
 #[case::owned_different(ServerSide, &[
     INSTALL, UPDATE,
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
-    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]), Unforced("1.2.0"),
+    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]), UPDATE_AGAIN,
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.2.0 by belay-operator/A, stored 1.2.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.2.0 by belay-operator/A, stored none")]),
 ])]
@@ -193,7 +201,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     In(&[Helm3], &[Run("upgrade --set lag=9,bad=true --atomic"), Refused("release web failed, and has been rolled back due to atomic being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("upgrade --set lag=9,bad=true --rollback-on-failure")]),
     In(&[ClientSide, Helm3ThenHelm4], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback")]),
-    Server(&[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("Add --force-conflicts"), Guide("automatic-rollback")]),
+    In(&[ServerSide], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "strip"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback"), UPDATE]),
+    In(&[Migrated], &[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("Add --force-conflicts"), Guide("automatic-rollback")]),
     Client(&[Operator(Web, "1.1.0")]),
     Run("upgrade --set lag=10"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
@@ -213,7 +222,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     INSTALL, UPDATE,
     Run("upgrade --set lag=9,bad=true"), Refused(r#"Job.batch "bad" is invalid"#), Record("2 failed"),
     Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
-    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]), Unforced("1.2.0"),
+    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]), UPDATE_AGAIN,
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.2.0 by belay-operator/A, stored 1.2.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.2.0 by belay-operator/A, stored none")]),
 ])]
@@ -241,8 +250,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]),
     Run("rollback 1"), Guide("rollback"),
     In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
-    In(&[ServerSide], &[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed")]),
-    In(&[ServerSide], &[Run("rollback 1 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("rollback")]),
+    In(&[ServerSide], &[Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
 ])]
 // Rollback to a preserved revision, after the operator moved on.
 #[case::rollback_preserved(ServerSide, &[
@@ -253,8 +261,7 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Client(&[Image(Web, "1.2.0 by belay-operator/A, stored 1.2.0")]),
     Server(&[Image(Web, "1.2.0 by belay-operator/A + helm/A, stored 1.2.0")]),
     Run("rollback 2"), Guide("rollback"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0")]),
-    Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.2.0 by belay-operator/A + helm/A, stored 1.1.0"), Record("4 failed")]),
-    Server(&[Run("rollback 2 --force-conflicts"), Image(Web, "1.1.0 by helm/A, stored 1.1.0"), Guide("rollback")]),
+    Server(&[Image(Web, "1.1.0 by helm/A, stored 1.1.0")]),
 ])]
 // Rollback to a preserved revision, and the operator did not move.
 #[case::rollback_preserved_kept(Helm3, &[
@@ -313,7 +320,8 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("upgrade --reuse-values"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
     Forget("upgrade --reuse-values"), Guide("first-upgrade"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
-    Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed")]),
+    In(&[ServerSide], &[Refused(r#"conflict with "helm""#)]), In(&[Migrated], &[Refused(r#"conflict with "belay-operator""#)]),
+    Server(&[Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed")]),
 ])]
 // One upgrade without belay, and how it is put right.
 #[case::flag_forgotten(ServerSide, &[
@@ -388,14 +396,16 @@ const UPDATE: Step = Operator(Web, "1.1.0");
     Run("rollback 2"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0"), Guide("rollback")]),
     Server(&[Image(Web, "1.2.0 by belay-operator/A, stored none")]),
 ])]
-// Helm took the image by force, and is then rolled back to a revision without one.
+// Helm took the image by force, and is then rolled back to a revision without one. That works only
+// if the image was lent, because the operator's claim then keeps the field.
 #[case::rollback_after_takeover(ServerSide, &[
     INSTALL, UPDATE,
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]),
     Client(&[Forget("upgrade --set lag=9"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("first-upgrade")]),
     Server(&[Forget("upgrade --set lag=9 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("first-upgrade")]),
     Run("rollback 2"), Guide("rollback"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0")]),
-    Server(&[Refused("spec.template.spec.containers[0].image: Required value"), Image(Web, "1.0.0 by helm/A, stored none"), Record("4 failed")]),
+    In(&[Migrated], &[Refused("spec.template.spec.containers[0].image: Required value"), Image(Web, "1.0.0 by helm/A, stored none"), Record("4 failed")]),
+    In(&[ServerSide], &[Image(Web, "1.0.0 by nobody, stored none")]),
 ])]
 // Hooks, Jobs and CronJobs get the live version, a Job that exists keeps its own, and a pinned
 // image stays; Helm 3 hides hooks.

@@ -141,6 +141,9 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     if may_move && let Some(active) = rebuild::release_to_repair(target) {
         return Break(Decision::Apply(Reapply::Repair, active));
     }
+    if may_move && let Some(active) = upgrade_mark::release_to_take_back(target) {
+        return Break(Decision::Apply(Reapply::Repair, active));
+    }
     request::answer(target, is_contested, findings)?;
 
     // An invalid `approval` or `window` stops only updates, so it is checked after the rollbacks

@@ -16,7 +16,7 @@ use jiff::SignedDuration;
 
 use crate::{
     block::Block,
-    history::{activations, is_same, open_activation, tag},
+    history::{activations, is_same, is_written_by_other, name, open_activation, tag},
     plan::{
         Step,
         common::objects::{annotate_release, write_block},
@@ -122,4 +122,14 @@ pub(super) fn release_to_take_ownership_of<'a>(target: &Target<'a>) -> Option<&'
         && activations(active).iter().any(|run| !target.is_of_this_workload(run));
     let is_unclaimed = target.release_annotation().is_none() && !target.owns_images();
     (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)
+}
+
+/// The Release whose images were lent to Helm, if a rollback has ended the loan and left them as
+/// they were. Belay applies them again, so that an upgrade without the post-renderer still meets a
+/// conflict. No pod restarts.
+pub(super) fn release_to_take_back<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    let active = target.active?;
+    let is_still_ours =
+        target.release_annotation() == Some(name(active)) && !is_written_by_other(active);
+    (target.workload.applied.has_loan_ended && is_still_ours).then_some(active)
 }

@@ -6,6 +6,7 @@
 use belay_api::{NextStep, annotations::AnnotationKey};
 use belay_engine::annotations::{DeploymentTools, is_gitops, is_helm, is_kubectl};
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Identity, Operation, Ownership};
+use belay_render_rules::loan::Loan;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
@@ -57,7 +58,12 @@ pub(super) fn check_owners(
     }
 
     let owners = container.managers().join(", ");
-    let message = if !others.is_empty() {
+    let message = if container.is_lent {
+        format!(
+            "{field} is lent to Helm, so that it can undo its last upgrade; the next update or \
+             upgrade returns it to {operator}"
+        )
+    } else if !others.is_empty() {
         format!("{field} is owned by {owners}, and the next update takes it over")
     } else if owners.is_empty() {
         format!("nobody owns {field}, so the next update has no conflict")
@@ -95,7 +101,7 @@ fn may_take_from(
 }
 
 /// Detects that another manager took the image: the operator's entry owns the container, but not
-/// its image.
+/// its image, and has not lent that to Helm either.
 pub(super) fn check_overwritten(
     target: &TargetInputs<'_>,
     live: &LiveWorkload,
@@ -106,7 +112,8 @@ pub(super) fn check_overwritten(
     let container_path = live.workload_kind().container_path(&container.name);
     let image_path = live.workload_kind().image_path(&container.name);
     let is_lost = has_applied(&ownership, &live.operator_manager, &container_path)
-        && !has_applied(&ownership, &live.operator_manager, &image_path);
+        && !has_applied(&ownership, &live.operator_manager, &image_path)
+        && Loan::find(&ownership, &image_path, &container.image).is_none();
     if !is_lost {
         return None;
     }

@@ -281,6 +281,9 @@ fn check_helm_upgrade(
             container.name
         );
     }
+    if container.is_lent {
+        message += "; it is lent to Helm, so that it can undo its last upgrade";
+    }
 
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && belay_keeps_it {

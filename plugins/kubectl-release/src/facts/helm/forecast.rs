@@ -66,6 +66,8 @@ impl Forecast {
             method: record.map(|record| record.method),
             live_image: image,
             owners,
+            // The loan ends if the operator is no longer among the owners.
+            is_lent: container.is_lent && owners == container.owners,
             operator_manager: &live.operator_manager,
             // After an upgrade without the post-renderer, `repo` may be only on the pod template.
             // The annotation `copies` then says so, and Belay reads it there.

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use belay_engine::annotations::is_helm;
 use belay_ownership::{Identity, Operation};
 use belay_render_rules::{
-    ApplyMode, Followed, ImageDecision, LiveContainer, LiveObject, LiveState, Owner, Role, Settings,
+    ApplyMode, Followed, ImageDecision, LiveContainer, LiveObject, LiveState, Owner, Role,
+    Settings, loan::BORROWER,
 };
 
 use super::{
@@ -43,6 +44,8 @@ pub struct UpgradeInputs<'a> {
     pub live_image: &'a str,
     /// The field managers that own the live image.
     pub owners: &'a [Identity],
+    /// Whether the operator's image is lent to Helm.
+    pub is_lent: bool,
     /// The operator's field manager.
     pub operator_manager: &'a str,
     /// Whether the workload has the `repo` annotation.
@@ -159,7 +162,12 @@ fn predict_apply(
         // With client-side apply, an unchanged value is a no-op.
         ManifestImage::Nothing | ManifestImage::Live => UpgradeOutcome::Keeps,
         ManifestImage::Different(_) if is_server_side && !others.is_empty() => {
-            UpgradeOutcome::Conflicts(others)
+            // The API server names the borrower of a lent image.
+            UpgradeOutcome::Conflicts(if inputs.is_lent {
+                vec![BORROWER.to_owned()]
+            } else {
+                others
+            })
         }
         // A three-way merge overwrites the live value, whoever owns it.
         ManifestImage::Different(image) => UpgradeOutcome::Resets(image.map(ToOwned::to_owned)),
@@ -335,6 +343,7 @@ mod tests {
             has_hook_before_upgrade: false,
             live_image: LIVE,
             owners,
+            is_lent: false,
             operator_manager: OPERATOR,
             has_repo: true,
             has_release: true,

@@ -7,8 +7,10 @@
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::annotations::{COPIES_LEFT, OWN_ANNOTATIONS, is_interactive_tool};
+use belay_render_rules::loan::Ledger;
 use json_patch::{
-    AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
+    AddOperation, PatchOperation, RemoveOperation, ReplaceOperation, TestOperation,
+    jsonptr::PointerBuf,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{
@@ -38,7 +40,14 @@ pub(super) fn build_patch(
     let resource_version = json!(workload.metadata.resource_version);
     let mut steps = vec![test_step(&["resourceVersion"], resource_version)];
 
-    let entries = workload.managed_fields();
+    // Helm's next upgrade would conflict with the entry that has borrowed an image.
+    let returned = with_images_returned(workload, live, prefix);
+    if let Some(entries) = &returned {
+        let path = metadata_path(&["managedFields"]);
+        steps.push(PatchOperation::Replace(ReplaceOperation { path, value: json!(entries) }));
+    }
+
+    let entries = returned.as_deref().unwrap_or(workload.managed_fields());
     let operator_indices = indices_of_manager(entries, &live.operator_manager);
     // The API server would treat an empty list as a request to reset all ownership.
     if !operator_indices.is_empty() && operator_indices.len() == entries.len() {
@@ -83,6 +92,18 @@ pub(super) fn build_patch(
         steps.push(PatchOperation::Add(AddOperation { path, value: COPIES_LEFT.into() }));
     }
     Ok(Patch::Json(json_patch::Patch(steps)))
+}
+
+/// Returns the workload's `managedFields` without its loans, if it has any.
+fn with_images_returned(
+    workload: &DynamicObject,
+    live: &LiveWorkload,
+    prefix: &AnnotationPrefix,
+) -> Option<Vec<ManagedFieldsEntry>> {
+    let object = json!(workload);
+    let release_key = prefix.key(AnnotationKey::Release);
+    let ledger = Ledger::with_images_returned(&object, live.workload_kind(), &release_key);
+    serde_json::from_value(ledger.into_changed_entries()?.into()).ok()
 }
 
 fn metadata_path(tokens: &[&str]) -> PointerBuf {

@@ -5,6 +5,7 @@ use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
 };
+use belay_render_rules::loan::{Loan, is_borrower};
 use belay_render_rules::replicas::{self, Autoscaler};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -114,9 +115,16 @@ pub(super) fn print(
             }
         }
         print_partial_owners("Owners of a parent field only", &answer.parents, session)?;
-        print_partial_owners("Owners of nested fields only", &answer.below, session)?;
+        // The operator's claim on a lent image looks like a nested field.
+        if find_loan(object, answer).is_none() {
+            print_partial_owners("Owners of nested fields only", &answer.below, session)?;
+        }
     }
     Ok(())
+}
+
+fn find_loan<'a>(object: &'a OwnedObject, answer: &Answer<'_>) -> Option<Loan<'a>> {
+    Loan::find(&object.ownership, &answer.path, answer.value?.as_str()?)
 }
 
 fn owners_table(object: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
@@ -197,6 +205,14 @@ fn format_entry_time(time: Option<Timestamp>, session: &Session<'_>) -> String {
 
 /// Returns the NOTE column for an owner.
 fn describe_owner(object: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
+    if is_borrower(owner.entry.identity())
+        && let Some(loan) = find_loan(object, answer)
+    {
+        return format!(
+            "expected: lent by {}, so that Helm can undo its last upgrade",
+            loan.lender.manager()
+        );
+    }
     if let Some(note) = &owner.note {
         return note.to_string();
     }
@@ -281,6 +297,14 @@ pub(super) fn check_expected_owner(
         let path = &answer.path;
         let line = match answer.expect(&object.ownership, expected) {
             Expectation::Met => continue,
+            // An image that is lent to Helm is still the operator's.
+            Expectation::Differs { unexpected, .. }
+                if unexpected.iter().all(is_borrower)
+                    && find_loan(object, answer)
+                        .is_some_and(|loan| expected.is(loan.lender.identity())) =>
+            {
+                continue;
+            }
             Expectation::Differs { unexpected, .. } if unexpected.is_empty() => {
                 format!("{path}: expected {expected}, found no owner")
             }

@@ -170,6 +170,8 @@ pub(crate) fn guess_tool(entry: &Entry<'_>) -> &'static str {
     let applies = entry.operation() == Operation::Apply;
     match (entry.manager(), entry.subresource()) {
         ("helm", _) if applies => "Helm 4 (server-side)",
+        // Helm's own writes have a time.
+        ("helm", _) if entry.time().is_none() => "an image that belay has lent to Helm",
         ("helm", _) => "Helm (client-side)",
         (IMAGE_FIELD_MANAGER, _) => "Belay's operator",
         (PLUGIN_FIELD_MANAGER, _) => "kubectl release",

@@ -181,6 +181,9 @@ fn describe_owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
         }
         line = line.with(Paint::manager(manager), manager);
     }
+    if container.is_lent {
+        return line.plain(" (lent to Helm, so that it can undo its last upgrade)");
+    }
     if container.is_owned_by(&live.operator_manager) {
         return line;
     }

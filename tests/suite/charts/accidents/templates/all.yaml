@@ -49,3 +49,9 @@ kind: Pod
 metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-delete-policy: hook-succeeded}}
 spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: "tools:1"}]}
 {{- end }}
+{{- if .Values.hook }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade}}
+{{- end }}

@@ -106,7 +106,7 @@ const OTHER_FLAGS: [(&str, &str); 8] = [
 
 /// The flags of `rollback` that no [`Rollback`] names, and why.
 const OTHER_ROLLBACK_FLAGS: [(&str, &str); 4] = [
-    ("force-conflicts", "every server-side rollback has it"),
+    ("force-conflicts", "a server-side rollback gets it after a conflict"),
     (
         "description dry-run history-max",
         "a rollback runs no post-renderer, and these change no object",

@@ -3,8 +3,11 @@
 //! A history is what happens to one object. Several share a release, and so its upgrades, failures
 //! and rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must
 //! have been announced on Helm's standard error. The only excuse is a value that `belay` promises
-//! to keep: an autoscaler's count, an image whose tag in the chart only rises towards it, or a
-//! field that the chart has not changed.
+//! to keep: an autoscaler's count, a Job's image if the chart's tag only rises towards the running
+//! one, or a field that the chart has not changed.
+//!
+//! With `belay`, an upgrade is undone without `--force-conflicts`. The flag is added only after a
+//! conflict, which must not be about an image of the operator's.
 //!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
 //! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
@@ -38,6 +41,9 @@ const ROUNDS: usize = 4;
 
 /// A Job that the API server refuses. Helm applies it after the other built-in objects.
 const INVALID: &str = "{apiVersion: batch/v1, kind: Job, metadata: {name: invalid}, spec: {}}";
+
+/// What Helm says about a conflict under server-side apply.
+const CONFLICT: &str = "conflict occurred";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Writer {
@@ -264,16 +270,37 @@ impl Comparison {
         self.belay.flags = ALL;
 
         let Action::Rollback(flags) = action else { return Ok(()) };
+        let flags = flags.replace(unsupported_flag(target.server_side), "");
         let force = if target.server_side { "--force-conflicts" } else { "" };
-        let flags = format!("{} {force}", flags.replace(unsupported_flag(target.server_side), ""));
+        let forced = format!("{flags} {force}");
         let before = self.live().await?;
         let (plain_revision, belay_revision) = &target.revisions;
-        let (plain, belay) = try_join!(
-            self.plain.roll_back(plain_revision, &flags),
+        let (plain, mut belay) = try_join!(
+            self.plain.roll_back(plain_revision, &forced),
             self.belay.roll_back(belay_revision, &flags)
         )?;
+        if belay.stderr.contains(CONFLICT) {
+            self.forbid_conflict_on_images(&target, &belay)?;
+            belay = self.belay.roll_back(belay_revision, &forced).await?;
+        }
         self.deployed = target;
         self.check_rollback(&before, [plain.status.success(), belay.status.success()], &belay).await
+    }
+
+    /// Fails if undoing an upgrade has met a conflict on an image that the operator updates both in
+    /// `target` and in the upgrade. A forgotten post-renderer had left the settings of a
+    /// [`Kind::PodImage`] uncopied.
+    fn forbid_conflict_on_images(&self, target: &Deployed, ended: &Finished) -> Result<()> {
+        for (name, (kind, _)) in &target.chart {
+            let is_ordinary = target.server_side
+                && kind.is_followed()
+                && !(target.is_plain && *kind == Kind::PodImage)
+                && self.chart.get(name).is_some_and(|(kind, _)| kind.is_followed())
+                && self.writers.get(name) == Some(&Writer::Controller);
+            let conflicts = ended.stderr.contains(&format!("/{name} apps/v1"));
+            ensure!(!(is_ordinary && conflicts), "{name} conflicts: {}", ended.stderr);
+        }
+        Ok(())
     }
 
     /// Makes the next upgrade an install, by uninstalling, deleting the records or changing the
@@ -307,11 +334,25 @@ impl Comparison {
             extra_object == HOOK && *kind != Kind::Autoscaler && self.random.below(3) == 0
         });
 
+        // Only the operator's images are left for an automatic rollback to conflict on, if the chart
+        // goes on following all that anybody else has written.
+        let has_other_writers = !self.deployed.server_side
+            || self.has_failed
+            || self.deployed.is_plain
+            || self.writers.iter().any(|(name, writer)| {
+                let is_followed =
+                    |chart: &Objects| chart.get(name).is_some_and(|(kind, _)| kind.is_followed());
+                *writer != Writer::Controller
+                    || !is_followed(&self.chart)
+                    || !is_followed(&self.deployed.chart)
+            });
+
         let helm = async |side: &Side| -> Result<Finished> {
             side.write_chart(&self.chart, extra_object)?;
             // A failure must come from the invalid object, and the hook runs only once.
-            let force = (server_side && (run == Run::Failure || extra_object == HOOK))
-                .then_some("--force-conflicts");
+            let is_forced = (run == Run::Failure && (side.flags.is_empty() || has_other_writers))
+                || extra_object == HOOK;
+            let force = (server_side && is_forced).then_some("--force-conflicts");
             let work = async {
                 for (name, (kind, _)) in &deleted_by_hook {
                     side.delete(name, *kind).await?;
@@ -324,9 +365,10 @@ impl Comparison {
             } else {
                 tool.run().await?
             };
-            if !first.stderr.contains("conflict occurred") {
+            if !first.stderr.contains(CONFLICT) {
                 return Ok(first);
             }
+            ensure!(run != Run::Failure, "{}", first.stderr);
             let mut second =
                 side.upgrade(flags, server_side).await?.arg("--force-conflicts").run().await?;
             second.stderr.insert_str(0, &first.stderr);
@@ -527,7 +569,7 @@ impl Comparison {
             let workload = name.split_inclusive('x').next().unwrap_or(name);
             let is_catching_up = self.is_catching_up(workload, &before.1);
             let (may_keep, must_keep) = match kind {
-                _ if kind.is_followed() => (chart == earlier || is_catching_up, is_controllers),
+                _ if kind.is_followed() => (chart == earlier, is_controllers),
                 Kind::Job | Kind::CronJob => (chart == earlier || is_catching_up, false),
                 Kind::Unfollowed => (false, false),
                 Kind::Count if is_scaled => {

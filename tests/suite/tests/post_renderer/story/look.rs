@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
-use belay_ownership::Ownership;
+use belay_ownership::{FieldPath, Ownership};
 use belay_testkit::wait;
+use belay_workload::loan::owners_after_return;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Secret};
 use kube::{
     Api, Client, ResourceExt,
@@ -249,22 +250,16 @@ fn container(object: &Value, place: Place) -> Option<&Value> {
     list.iter().find(|container| container["name"] == place.container())
 }
 
-/// Formats a container's live image and its owners, as in `1.1.0 by belay-operator/A + helm/U`.
+/// Formats a container's live image and its owners, as in `1.1.0 by belay-operator/A + helm/U`. An
+/// image that is lent to Helm counts as the operator's.
 fn live(ownership: &Ownership, place: Place, object: &Value) -> Result<String> {
     let Some(container) = container(object, place) else { return Ok("absent".to_owned()) };
-    let list = place.list();
-    let name = place.container();
-    let path = format!("spec.template.spec.{list}[name={name}].image").parse()?;
-    let lookup = ownership.lookup(&path, None);
+    let path = FieldPath::image(place.list(), place.container());
+    let image = container["image"].as_str().context("no image")?;
 
-    let mut owners: Vec<_> = lookup
-        .answers
+    let mut owners: Vec<_> = owners_after_return(ownership, &path, image)
         .iter()
-        .flat_map(|answer| &answer.owners)
-        .map(|owner| {
-            let operation = &owner.entry.operation().as_str()[..1];
-            format!("{}/{operation}", owner.entry.manager())
-        })
+        .map(|owner| format!("{}/{}", owner.manager(), &owner.operation().as_str()[..1]))
         .collect();
     owners.sort_unstable();
     let owners = if owners.is_empty() { "nobody".to_owned() } else { owners.join(" + ") };

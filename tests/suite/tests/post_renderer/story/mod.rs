@@ -18,8 +18,9 @@ use crate::{
     runs,
 };
 use Step::{
-    Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, In, Kubectl, Live, Name,
-    Paste, Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns, Without,
+    Apply, Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, In, Kubectl, Live,
+    Name, Owners, Paste, Plain, Prints, Refuses, Restore, Says, Server, Silent, Upgrade, Warns,
+    Without,
 };
 
 pub(crate) const DEFAULT: &str = "--post-renderer belay";
@@ -36,10 +37,16 @@ pub(crate) enum Step {
     Conflicts(&'static str, &'static str, &'static str),
     /// An upgrade without `belay`, which may fail.
     Plain(&'static str),
+    /// An upgrade with this value and these flags, which is not forced and fails with these words.
+    Refuses(&'static str, &'static str, &'static str),
+    /// These managers own the image of the container `app` in this Deployment.
+    Owners(&'static str, &'static str),
     /// An upgrade with `belay` whose comments this `sed` script changes.
     Earlier(&'static str, &'static str),
     /// Runs `kubectl` with these words.
     Kubectl(&'static str),
+    /// The operator applies images to this Deployment. Each is `CONTAINER=IMAGE`.
+    Apply(&'static str, &'static [&'static str]),
     /// The last report has these words.
     Says(&'static str),
     /// Helm has not stored these words.
@@ -159,6 +166,7 @@ async fn play(
     | Conflicts(value, ..)
     | Fails(value, ..)
     | Plain(value)
+    | Refuses(value, ..)
     | Earlier(value, _) = step
     {
         release.write_chart(&template.replace("VALUE", value))?;
@@ -186,6 +194,15 @@ async fn play(
             ended = Some(helm.args(words.split_whitespace()).run().await?);
         }
         Plain(_) => drop(release.upgrade("").await?.run().await?),
+        Refuses(_, flags, words) => {
+            let refused = release.upgrade(flags).await?.run().await?;
+            ensure!(refused.stderr.contains(words), "{refused:?}");
+            ended = Some(refused);
+        }
+        Owners(name, expected) => {
+            let owners = release.image_owners(name).await?;
+            ensure!(owners == expected, "the owners are {owners}");
+        }
         Earlier(_, edit) => {
             let folder = tempfile::tempdir()?;
             let script =
@@ -198,6 +215,7 @@ async fn play(
             upgrade.ok().await?;
         }
         Kubectl(words) => drop(release.kubectl(words).await?),
+        Apply(name, images) => release.apply_as_operator(name, images).await?,
         Says(words) => ensure!(release.helm.report().contains(words), "{}", release.helm.report()),
         Without(words) => {
             let manifest = release.helm(&["get", "manifest"]).await?.ok().await?;
@@ -235,7 +253,11 @@ async fn play(
     }
 
     if let Some(ended) = &ended {
-        ensure!(ended.status.success() != matches!(step, Fails(..)), "{}", ended.stderr);
+        ensure!(
+            ended.status.success() != matches!(step, Fails(..) | Refuses(..)),
+            "{}",
+            ended.stderr
+        );
     }
     if let Upgrade(.., expected)
     | Conflicts(.., expected)

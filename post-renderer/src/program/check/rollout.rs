@@ -1,0 +1,32 @@
+//! Finds the workloads whose kept version may make Helm's `--wait` fail.
+
+use std::collections::BTreeSet;
+
+use crate::program::{
+    decide::Decisions,
+    read::{Run, Workload},
+};
+
+pub(super) fn find_hints(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<String> {
+    if !run.context.is_deploying() {
+        return Vec::new();
+    }
+    // A program that embeds Helm does not show whether it waits.
+    let waits = run.context.parent.helm().is_none_or(|helm| helm.waits || helm.rollback_on_failure);
+
+    let mut hints = Vec::new();
+    let mut described = BTreeSet::new();
+    for kept in decisions.kept.iter().filter(|kept| kept.target.is_some()) {
+        let name = kept.workload_name();
+        let mut workloads = run.non_hook_workloads();
+        let workload =
+            workloads.find(|workload| workload.name() == kept.name && workload.to_string() == name);
+        let Some(live) = workload.and_then(Workload::live) else { continue };
+
+        // The rollout of the previous upgrade is worth a line only if Helm is going to wait for it.
+        if (waits || !live.is_last_changed_by_helm()) && described.insert(name) {
+            hints.extend(live.rollout.describe(kept, &run.settings));
+        }
+    }
+    hints
+}
