@@ -15,8 +15,8 @@ use belay_render_rules::{
     kept::Following,
 };
 use belay_workload::{
-    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, image::ImageRef, is_helm,
-    is_interactive_tool,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, annotations::Source,
+    image::ImageRef, is_helm, is_interactive_tool,
 };
 use serde_json::json;
 
@@ -99,7 +99,7 @@ impl<'a> Workload<'a> {
 
         // `edited` stays empty, because a person's edit of an image is not in the chart.
         let owned = self.live().map(|live| live.applied().owned).unwrap_or_default();
-        let applied = AppliedContainers { owned, edited: Vec::new() };
+        let applied = AppliedContainers { owned, ..AppliedContainers::default() };
         ContainerChoice::from_annotations(|key| self.upcoming_annotation(key))
             .possibly_followed(&pod, &applied)
     }
@@ -120,6 +120,17 @@ impl<'a> Workload<'a> {
 
     pub(crate) fn live_image(&self, container: &Container) -> Option<&'a str> {
         self.live()?.image(&container.full_name())
+    }
+
+    /// Whether the operator has applied an image to it. It then sets the annotation `release`.
+    pub(crate) fn is_updated(&self) -> bool {
+        self.live().is_some_and(|live| live.annotation(AnnotationKey::Release).is_some())
+    }
+
+    /// Whether no field manager other than Helm owns the live image of a container.
+    pub(crate) fn is_owned_only_by_helm(&self, container: &Container) -> bool {
+        let Some(live) = self.live() else { return true };
+        live.image_owners(&container.full_name()).iter().all(|owner| is_helm(&owner.manager))
     }
 
     /// The image that the chart rendered in the revision that Helm diffs against.
@@ -219,6 +230,12 @@ impl<'a> Workload<'a> {
         self.upcoming_annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
     }
 
+    /// Whether it follows the digests of one tag, such as `main`, after this upgrade.
+    pub(crate) fn follows_fixed_tag(&self) -> bool {
+        let repo = self.upcoming_annotation(AnnotationKey::Repo).unwrap_or_default();
+        repo.parse::<Source>().is_ok_and(|source| source.fixed_tag().is_some())
+    }
+
     /// The settings of the live workload that the manifest lacks, and that outlast the upgrade.
     pub(crate) fn set_by_hand(&self) -> impl Iterator<Item = (AnnotationKey, &'a str)> {
         AnnotationKey::of_workloads()
@@ -254,9 +271,7 @@ impl<'a> Workload<'a> {
     /// If the chart has renamed a followed container to this one, returns that container's live
     /// image. A dropped container counts if it has the same repository and variant.
     pub(crate) fn image_before_rename(&self, container: &Container) -> Option<&'a str> {
-        // The operator sets the annotation `release` when it applies an image.
-        let is_updated = self.live()?.annotation(AnnotationKey::Release).is_some();
-        if !is_updated {
+        if !self.is_updated() {
             return None;
         }
 
