@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     annotations::annotation,
-    history::{activations, end_time, last_activation, tag},
+    history::{activations, end_time, is_same_tag, last_activation, tag},
     migration::MigrationRecord,
     selection::Versions,
     version::{Rank, TagPattern, VersionId},
@@ -183,10 +183,9 @@ impl Block {
         }
     }
 
-    /// Whether `tag` names the abandoned version. A person may call an image `4.3.0` that its
-    /// release calls `v4.3.0`.
+    /// Whether `tag` names the abandoned version.
     pub(crate) fn is_for(&self, tag: &str) -> bool {
-        without_v(tag) == without_v(&self.from.tag)
+        is_same_tag(tag, &self.from.tag)
     }
 
     /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix
@@ -239,11 +238,6 @@ impl Block {
                 && !own.is_prerelease()
         })
     }
-}
-
-fn without_v(tag: &str) -> &str {
-    let numbers = tag.strip_prefix('v');
-    numbers.filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit())).unwrap_or(tag)
 }
 
 #[cfg(test)]

@@ -101,6 +101,17 @@ pub fn activations(release: &Release) -> &[Activation] {
     release.status.as_ref().map(|status| status.activations.as_slice()).unwrap_or_default()
 }
 
+/// Whether two tags name one version. A person may call an image `4.3.0` that its release calls
+/// `v4.3.0`.
+pub(crate) fn is_same_tag(left: &str, right: &str) -> bool {
+    without_v(left) == without_v(right)
+}
+
+fn without_v(tag: &str) -> &str {
+    let numbers = tag.strip_prefix('v');
+    numbers.filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit())).unwrap_or(tag)
+}
+
 /// Whether the Release's tag is that of its image, and not that of a release on GitHub.
 pub(crate) fn is_named_after_image(release: &Release) -> bool {
     let revisions = &release.config().revisions;

@@ -130,7 +130,9 @@ impl World {
     /// Whether the workload names a digest that the registry has dropped, while the tag names
     /// another.
     pub(crate) fn has_lost_its_pin(&self) -> bool {
+        // In the mode `manual`, Belay asks the registry nothing at rest.
         self.cleanup.drops_old_digests
+            && !self.is_manual()
             && self.answer_for_digest(self.image(), true) == Some(ImageAnswer::Missing)
     }
 

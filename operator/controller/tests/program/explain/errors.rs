@@ -8,7 +8,7 @@ use super::support::{REPO, failure, github};
 #[case::missing(&["acme/nothing"], "read acme/nothing: GitHub shows no repository of this name")]
 #[case::anonymous(&["acme/nothing"], "a private one needs --github-token-file")]
 #[case::range(&[REPO, "--range", "newest"], "read the annotations: --range: \"newest\":")]
-#[case::several(&[REPO, "--bake", "5 minutes", "--mode", "off"], "--mode: \"off\": expected apply or observe")]
+#[case::several(&[REPO, "--bake", "5 minutes", "--mode", "off"], "--mode: \"off\": expected apply, observe or manual")]
 #[case::no_token(&[REPO, "--github-token-file", "/nowhere"], "\"/nowhere\"")]
 #[case::no_ca(&[REPO, "--github-ca-file", "/nowhere"], "--github-ca-file from \"/nowhere\"")]
 fn a_failure_prints_an_error_and_exits_with_1(#[case] words: &[&str], #[case] expected: &str) {

@@ -6,8 +6,9 @@
 use belay_api::Release;
 
 use crate::{
+    history,
     migration::{MigrationOutcome, MigrationRecord},
-    plan::target_view::Target,
+    plan::target_view::{Member, Target},
 };
 
 /// The member that must run a migration.
@@ -39,7 +40,12 @@ pub(crate) fn releases<'t>(
 /// The record that the migration for `tag` has succeeded. That a member runs `tag` does not prove
 /// this: the member may have been updated before it joined the group.
 pub(crate) fn successful_migration(target: &Target<'_>, tag: &str) -> Option<MigrationRecord> {
-    let mut records = releases(target, tag).filter_map(|release| target.migration_record(release));
+    let of_peers = target.peers.iter().flat_map(Member::releases);
+    let mut records = target
+        .releases()
+        .chain(of_peers)
+        .filter(|release| history::is_same_tag(history::tag(release), tag))
+        .filter_map(|release| target.migration_record(release));
     records.find(|record| record.outcome == MigrationOutcome::Succeeded)
 }
 
