@@ -113,7 +113,8 @@ fn judge(snapshot: &Snapshot, is_manual: bool) -> Verdict {
     } else if summary.stalled.is_some() {
         Verdict::Fails(summary.sentence())
     } else if let Some(why) = note_message(status, Note::SourceUnread) {
-        Verdict::Fails(why.to_string())
+        // The note is also there until the first poll has ended. A lasting failure stalls.
+        Verdict::NotYet(why.to_string())
     } else if status.candidates.is_empty() && !is_manual {
         Verdict::NotYet(format!("the operator has listed no versions yet: {}", summary.sentence()))
     } else {
