@@ -112,8 +112,12 @@ $ helm upgrade belay "$CHART" -n belay-system --reset-then-reuse-values --wait \
 ```
 "#;
 
+/// Each Helm gets its own operator, because a long message in the chat only counts its last lines.
+#[rstest]
 #[tokio::test]
-async fn the_job_for_commits_deploys_each_through_belay() -> Result<()> {
+async fn the_job_for_commits_deploys_each_through_belay(
+    #[values(Major::Three, Major::Four)] helm: Major,
+) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = Bed::installed_in(private.cluster, &[]).await?;
     bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;
@@ -129,13 +133,11 @@ async fn the_job_for_commits_deploys_each_through_belay() -> Result<()> {
         serve_archive(folder.path(), "kubectl-release")?,
         stories::read("commits")?
     );
-    let with_helm_3 = bed.play_with("commits", &text, Major::Three, "-3");
-    let with_helm_4 = bed.play_with("commits", &text, Major::Four, "-4");
-    tokio::try_join!(with_helm_3, with_helm_4).with_context(|| bed.trouble())?;
+    bed.play_with("commits", &text, helm, "").await.with_context(|| bed.trouble())?;
 
     let chat = bed.chat_lines();
     let count = |text: &str| chat.iter().filter(|line| line.contains(text)).count();
-    let expected = [("was updated", 6), ("was rolled back", 4), ("stalled", 0)];
+    let expected = [("was updated", 3), ("was rolled back", 2), ("stalled", 0)];
     assert_eq!(expected.map(|(text, _)| (text, count(text))), expected, "{chat:#?}");
     Ok(())
 }

@@ -334,8 +334,8 @@ impl Comparison {
             extra_object == HOOK && *kind != Kind::Autoscaler && self.random.below(3) == 0
         });
 
-        // Only the operator's images are left for an automatic rollback to conflict on, if the chart
-        // goes on following all that anybody else has written.
+        // Only the operator's images are left for an automatic rollback to conflict on, if the
+        // chart goes on following all that anybody else has written.
         let has_other_writers = !self.deployed.server_side
             || self.has_failed
             || self.deployed.is_plain
