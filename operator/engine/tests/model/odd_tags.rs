@@ -169,14 +169,28 @@ fn a_version_above_the_range_names_a_range_that_works(
 }
 
 #[rstest]
+#[case("517-repair-checkout", true)]
+#[case("2026-12-24", true)]
+#[case("SHOP-2041", true)]
+#[case("1.0.0-urgent", true)]
+#[case("517-repair-checkout", false)]
+#[case("2026-12-24", false)]
+#[case("SHOP-2041", false)]
 fn one_step_leads_on_from_a_hotfix_in_the_chart_of_a_rebuilt_cluster(
-    #[values("517-repair-checkout", "2026-12-24", "SHOP-2041", "1.0.0-urgent")] hotfix: &str,
-    #[values("^1", ">=1")] range: &str,
+    #[case] hotfix: &str,
+    #[case] follows_registry: bool,
+    #[values("^1", ">=1", "")] range: &str,
 ) {
     let mut web = World::new(3, false);
-    web.follow_tags();
-    web.annotate("range", Some(range));
-    web.publish(hotfix, true);
+    if follows_registry {
+        web.follow_tags();
+        web.publish(hotfix, true);
+    }
+    // A registry needs a range, so it keeps the one that it has.
+    if !range.is_empty() {
+        web.annotate("range", Some(range));
+    }
+    web.registry.insert(image(hotfix));
     web.deployment.pods.clear();
     web.write_image("helm", &image(hotfix));
     let mut shop = Namespace { members: vec![web], ..Namespace::default() };

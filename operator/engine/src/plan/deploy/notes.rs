@@ -72,10 +72,6 @@ fn explain_odd_tag(target: &Target<'_>, running: &str, selection: &mut Selection
     let Some(newest) = releases.max_by_key(|listed| version_of(&listed.tag, pattern)) else {
         return;
     };
-    let Some(image_tag) = target.image_tag(&target.tag_form(), &newest.tag) else { return };
-    if !target.settings.repo.is_registry() && !version::is_plain(&image_tag) {
-        return;
-    }
 
     let message = format!(
         "{running} is not numbered like the releases, so none replaces it; to go on with {}, run: {}",

@@ -39,8 +39,16 @@ pub(super) fn resolve(target: &Target<'_>, typed: &str) -> Result<Candidate, Ref
     let versions = target.last_known_versions();
     let known =
         versions.items.iter().filter(|listed| !listed.draft).map(|listed| listed.tag.as_str());
-    let known: Vec<_> =
-        known.filter_map(|tag| Some((tag, target.image_tag(&form, tag)?))).collect();
+    let running = running_ordinary_tag(target);
+    let has_derived_form = is_github && target.settings.tag_template.is_none();
+    let image_tag_of = |tag: &str| {
+        // The suffix of `517-repair-checkout` says nothing about the tags of releases.
+        if has_derived_form && ends_odd_tag(target, tag, &running) {
+            return Some(tag.trim_start_matches('v').to_owned());
+        }
+        target.image_tag(&form, tag)
+    };
+    let known: Vec<_> = known.filter_map(|tag| Some((tag, image_tag_of(tag)?))).collect();
 
     let by_release = known.iter().find(|(tag, _)| *tag == typed);
     let by_image = known.iter().find(|(_, image_tag)| image_tag == typed);
