@@ -188,6 +188,12 @@ impl Block {
         is_same_tag(tag, &self.from.tag)
     }
 
+    /// Whether the abandoned version is the image of the release `tag`. A person may have deployed
+    /// that image by its own tag, before it had a release.
+    pub(crate) fn is_for_image(&self, tag: &VersionId, image_tag: &str) -> bool {
+        self.from.tag == image_tag && !self.except.contains(tag)
+    }
+
     /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix
     /// published after `from` was abandoned. A version that cannot be compared with `from` does not
     /// count as above it.

@@ -15,10 +15,7 @@ use super::{
     running::Mismatch,
     shape::{Difference, Shape},
 };
-use crate::version::{
-    Version,
-    suffix::{SEPARATORS, may_be_commit},
-};
+use crate::version::{Version, suffix::may_have_commit};
 
 impl Gates<'_> {
     /// Says why a target without any update will never get one, if that is so. The mode `observe`
@@ -85,7 +82,7 @@ impl Gates<'_> {
     }
 
     fn describe_missing_version(&self, tag: &str) -> String {
-        if tag.split(SEPARATORS).any(may_be_commit) {
+        if may_have_commit(tag) {
             return format!(
                 "the repository has no tag that can follow {tag}, because commits have no order; \
                  with {}: manual, you name each version with kubectl release deploy. Or push a tag \

@@ -396,10 +396,8 @@ impl Gates<'_> {
         }
 
         let covers = |block: &&Block| {
-            // A person may have deployed the same image by its own tag, before it had a release.
-            let is_same_image = block.from.tag != *tag
-                && candidate.image_tag.as_deref() == Some(&block.from.tag)
-                && !block.except.contains(tag);
+            let image_tag = candidate.image_tag.as_deref();
+            let is_same_image = image_tag.is_some_and(|image| block.is_for_image(tag, image));
             block.is_in_effect_at(self.context.now)
                 && (is_same_image || block.covers(tag, &candidate.rank, pattern))
         };

@@ -10,7 +10,7 @@ use super::{
     running::Mismatch,
     shape::{Difference, Shape},
 };
-use crate::version::{Rank, Version};
+use crate::version::{Rank, Version, suffix::is_plain};
 
 impl Gates<'_> {
     pub(super) fn check_mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {
@@ -109,10 +109,9 @@ impl Gates<'_> {
     /// `deploy` keeps the form of the tags that a target follows, unless a plain version ends a
     /// suffix that newer versions do not have.
     pub(super) fn how_to_change_form(&self, tag: &str) -> &'static str {
-        let is_plain = Version::parse(tag).is_some_and(|version| !version.has_suffix());
         let running = self.running.rank.version.as_ref();
         let has_form = self.settings.has_tag_pattern || self.settings.tag_template.is_some();
-        if is_plain && running.is_some_and(Version::has_suffix) && !has_form {
+        if is_plain(tag) && running.is_some_and(Version::has_suffix) && !has_form {
             "name it once with kubectl release deploy"
         } else {
             "set the image yourself once"

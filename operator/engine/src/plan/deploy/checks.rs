@@ -2,7 +2,7 @@
 
 use belay_api::annotations::AnnotationKey;
 
-use super::version;
+use super::{ordinary, version};
 use crate::{
     annotations::TargetSettings, approval::update_size, block::Block, breaker, hold::HoldRecord,
     plan::target_view::Target, selection::Candidate, version::Version,
@@ -108,13 +108,11 @@ pub(super) fn blocks<'t>(
     target: &'t Target<'_>,
     candidate: &'t Candidate,
 ) -> impl Iterator<Item = &'t Block> {
-    let has_run = target.release_of(&candidate.tag).is_some_and(|release| target.has_run(release));
+    let has_run = ordinary::has_run(target, &candidate.tag);
     let may_be_in_range = has_run || version::is_of_followed_kind(target, candidate);
     all_blocks(target).filter(move |block| {
-        // A person may have deployed the same image by its own tag, before it had a release.
-        let is_same_image = block.from.tag == candidate.image_tag
-            && block.is_in_effect_at(target.now)
-            && !block.except.contains(&candidate.tag);
+        let is_same_image = block.is_for_image(&candidate.tag, &candidate.image_tag)
+            && block.is_in_effect_at(target.now);
         is_same_image
             || ((may_be_in_range || block.is_for(&candidate.tag))
                 && target.covers(block, &candidate.tag, &candidate.rank))

@@ -15,10 +15,7 @@ use crate::{
     deploy::{OrdinaryRelease, OrdinaryTags, Refusal, RefusalKind, numbers::version_of},
     plan::{approval, source::passed_over, target_view::Target},
     selection::{Candidate, ChosenTag, RunningImage, Selection, SelectionContext, select},
-    version::{
-        VersionId,
-        suffix::{SEPARATORS, may_be_commit},
-    },
+    version::{VersionId, suffix::may_have_commit},
 };
 
 /// A version that a person has named, and that Belay can deploy.
@@ -92,7 +89,7 @@ impl Choice {
 
         let counted_tag = counts_as.as_ref().map_or(candidate.tag.as_str(), OrdinaryTags::tag);
         let is_commit = target.settings.repo.is_registry()
-            && counted_tag.split(SEPARATORS).any(may_be_commit)
+            && may_have_commit(counted_tag)
             && version_of(counted_tag, &target.settings.tag_pattern).is_none()
             && !candidate.tag.is_digest();
         let is_followed_by_releases =

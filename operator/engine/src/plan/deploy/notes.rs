@@ -9,7 +9,7 @@ use crate::{
     history::tag,
     plan::target_view::Target,
     selection::{Obstacle, Selection},
-    version::TagParts,
+    version::{TagParts, suffix::is_plain},
 };
 
 /// Says that Belay 0.3.0 took the running tag for a wrong version, and how updates go on.
@@ -61,7 +61,7 @@ fn explain_odd_tag(target: &Target<'_>, running: &str, selection: &mut Selection
     let is_dotted = TagParts::parse(running).is_some_and(|parts| parts.numbers.contains('.'));
     let has_release =
         !target.settings.repo.is_registry() && target.listed_version(running).is_some();
-    if (is_dotted && version::is_plain(running)) || has_release {
+    if (is_dotted && is_plain(running)) || has_release {
         return;
     }
 

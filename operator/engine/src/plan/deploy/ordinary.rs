@@ -8,7 +8,7 @@ use crate::{
     deploy::{OrdinaryRelease, OrdinaryTags, numbers::version_of},
     plan::target_view::Target,
     selection::{Candidate, ListedVersion},
-    version::{Rank, TagParts, Version, VersionId},
+    version::{Rank, TagParts, Version, VersionId, suffix::is_plain},
 };
 
 /// What is known about the release that a chosen tag counts as.
@@ -57,7 +57,7 @@ fn ends_suffix(target: &Target<'_>, chosen: &str, named: &Version) -> bool {
     };
 
     settings.repo.is_registry()
-        && version::is_plain(chosen)
+        && is_plain(chosen)
         && is_form_derived
         && !releases_like_running(target).iter().any(has_successor)
 }

@@ -11,7 +11,7 @@ use crate::{
     image::{ImageRef, is_tag},
     plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
-    version::{Version, VersionId},
+    version::{Version, VersionId, suffix::is_plain},
 };
 
 pub(super) fn candidate(target: &Target<'_>, version: &str, image_tag: &str) -> Candidate {
@@ -162,11 +162,6 @@ pub(super) fn ends_odd_tag(target: &Target<'_>, named: &str, running: &str) -> b
         && version_of(running, pattern).is_some()
         && version_in_choice(running, named, pattern).is_none()
         && (settings.is_manual || (is_followed(named) && !(is_followed(running) && has_likes())))
-}
-
-/// Whether a tag is a version with nothing after it.
-pub(super) fn is_plain(tag: &str) -> bool {
-    Version::parse(tag).is_some_and(|version| !version.has_suffix())
 }
 
 /// Whether the tag `named` has lower numbers than the tag `other`.

@@ -89,6 +89,16 @@ impl fmt::Display for Token {
     }
 }
 
+/// Whether one of a tag's words may be a commit.
+pub fn may_have_commit(tag: &str) -> bool {
+    tag.split(SEPARATORS).any(may_be_commit)
+}
+
+/// Whether a tag is a version with nothing after it.
+pub fn is_plain(tag: &str) -> bool {
+    super::Version::parse(tag).is_some_and(|version| !version.has_suffix())
+}
+
 /// Whether a word is followed by a platform's version, as `jdk` is, and never by a build number.
 pub fn is_platform(word: &str) -> bool {
     PLATFORM_WORDS.contains(&word)
