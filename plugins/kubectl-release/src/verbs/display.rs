@@ -135,3 +135,7 @@ pub(super) fn note_unparsed(errors: &[String], session: &mut Session<'_>) -> Res
     }
     Ok(())
 }
+
+pub(super) fn pluralize(count: usize, noun: &str) -> String {
+    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}

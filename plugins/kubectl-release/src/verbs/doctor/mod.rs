@@ -19,7 +19,7 @@ use self::{
     args::DoctorArgs, install::InstallationReport, releases::HelmReleaseChecker,
     targets::CheckedTargets, text::Detail,
 };
-use super::version::PLUGIN_VERSION;
+use super::{display::pluralize, version::PLUGIN_VERSION};
 use crate::{
     Cluster, Error, Exit, Session,
     facts::{
@@ -145,8 +145,4 @@ fn report_findings(
         ))?;
     }
     Ok(if errors > 0 { Exit::Bad } else { Exit::Done })
-}
-
-fn pluralize(count: usize, noun: &str) -> String {
-    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }

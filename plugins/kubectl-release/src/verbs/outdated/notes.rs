@@ -1,7 +1,10 @@
 //! Says what the answer does not cover, and sums it up.
 
 use super::{OutdatedArgs, UncheckedPods, report::Row};
-use crate::facts::outdated::{Doubts, Status};
+use crate::{
+    facts::outdated::{Doubts, Status},
+    verbs::display::pluralize,
+};
 
 /// How many names a note has before it only counts the others.
 const MAX_NAMES: usize = 3;
@@ -25,7 +28,7 @@ pub(super) fn on_doubts(
             if saves_pulls { ". On Docker Hub, name a workload to check them" } else { "" };
         notes.push(format!(
             "note: dates were not checked for {}, so a higher tag may name an older image{remedy}",
-            count(undated.len(), "image")
+            pluralize(undated.len(), "image")
         ));
     }
 
@@ -53,7 +56,7 @@ pub(super) fn on_doubts(
 pub(super) fn summary(rows: &[Row<'_>], unchecked_pods: &UncheckedPods) -> String {
     let with = |status| rows.iter().filter(|row| row.finding.status == status).count();
     let pods = match unchecked_pods {
-        Ok(pods) if !pods.is_empty() => format!("; {} not checked", count(pods.len(), "pod")),
+        Ok(pods) if !pods.is_empty() => format!("; {} not checked", pluralize(pods.len(), "pod")),
         Ok(_) | Err(_) => String::new(),
     };
     format!(
@@ -62,10 +65,6 @@ pub(super) fn summary(rows: &[Row<'_>], unchecked_pods: &UncheckedPods) -> Strin
         with(Status::UpToDate),
         with(Status::Unknown)
     )
-}
-
-pub(super) fn count(number: usize, noun: &str) -> String {
-    if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
 }
 
 pub(super) fn name_some(names: &[String]) -> String {

@@ -6,13 +6,14 @@ use belay_engine::workload::WorkloadKind;
 
 use super::{
     OutdatedArgs,
-    notes::{count, name_some},
+    notes::name_some,
     report::{Cells, Row, table_of},
 };
 use crate::{
     Console, Error,
     facts::outdated::{Status, Support},
     print::{Line, table::Shrink},
+    verbs::display::pluralize,
 };
 
 /// The few very long cells are cut first. Those that are left then get narrower together.
@@ -116,7 +117,8 @@ fn causes(rows: &[&Row<'_>]) -> Vec<String> {
 
     let mut lines = Vec::new();
     for (registry, messages) in by_registry {
-        let parts = messages.iter().map(|(why, rows)| format!("{why} ({})", count(*rows, "image")));
+        let parts =
+            messages.iter().map(|(why, rows)| format!("{why} ({})", pluralize(*rows, "image")));
         lines.push(format!("{registry}: {}", parts.collect::<Vec<_>>().join("; ")));
     }
     lines.extend(others.iter().map(|(why, workloads)| format!("{}: {why}", name_some(workloads))));
