@@ -75,8 +75,8 @@ rbac:
   # from changing anything else in the Namespace object.
   editCanFreeze: false
   # The groups that may read the operator's Lease, from which `kubectl release` learns whether the operator runs. This
-  # needs aggregateToPeople. Set it to null for no group. On GKE, the chart leaves out system:authenticated, because
-  # that includes every Google account.
+  # needs aggregateToPeople. Set it to [] for no group, since null can bring the default back. On GKE, the chart leaves
+  # out system:authenticated, because that includes every Google account.
   leaseReaders: ["system:authenticated"]
 
 # Admission policies that let the operator change only images, its own annotations and KEDA's pause.
