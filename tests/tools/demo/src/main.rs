@@ -56,7 +56,7 @@ struct Options {
     /// Skips the confirmation before creating objects in that cluster.
     #[arg(long, requires = "kubeconfig")]
     yes: bool,
-    /// Records the output in docs/demo.cast, and its excerpt in docs/demo.md.
+    /// Records the output in docs/demo.cast.
     #[arg(long, conflicts_with_all = ["keda", "keep", "dashboard", "kubeconfig"])]
     record: bool,
     /// Only compares the output with the recording.

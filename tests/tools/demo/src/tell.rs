@@ -4,9 +4,6 @@ use std::time::Duration;
 
 const WIDTH: usize = 100;
 
-/// The heading of the summary.
-pub(super) const SUMMARY: &str = "What was shown";
-
 pub(super) fn title(text: &str) {
     println!("\n━━ {text} {}\n", "━".repeat(WIDTH.saturating_sub(text.chars().count() + 4)));
 }
@@ -52,7 +49,7 @@ impl Summary {
     }
 
     pub(super) fn print(&self, whole: Duration) {
-        title(SUMMARY);
+        title("What was shown");
         let width = self.rows.iter().map(|(act, ..)| act.chars().count()).max().unwrap_or_default();
         for (act, outcome, time) in &self.rows {
             let pad = " ".repeat(width - act.chars().count());

@@ -1,4 +1,4 @@
-//! The demo's recording, `docs/demo.cast` (asciicast version 2), and its excerpt in `docs/demo.md`.
+//! The demo's recording, `docs/demo.cast` (asciicast version 2).
 //!
 //! The recording is the output of a real run, with long waits shortened. Two recordings are equal
 //! if their lines match after [`mask`] has hidden what differs between runs.
@@ -18,17 +18,10 @@ use belay_testkit::helms::suite;
 use serde_json::{Value, json};
 
 use self::mask::{mask_ports, masked};
-use super::{acts::ACTS, tell};
+use super::tell;
 
 /// Relative to the repository root.
 const CAST: &str = "docs/demo.cast";
-
-/// The page that shows the excerpt.
-const PAGE: &str = "docs/demo.md";
-
-/// The markers around the excerpt in that page.
-const BEGIN: &str = "<!-- demo:begin -->";
-const END: &str = "<!-- demo:end -->";
 
 /// The terminal size for playback.
 const SIZE: (u16, u16) = (120, 40);
@@ -36,38 +29,28 @@ const SIZE: (u16, u16) = (120, 40);
 /// Longer pauses between two lines are shortened to this.
 const MAX_PAUSE: Duration = Duration::from_millis(1500);
 
-/// The index of the act that the excerpt shows along with the summary.
-const SHOWN: usize = 1;
-
 /// A line of output, with the time when it was printed.
 struct Line {
     at: Duration,
     text: String,
 }
 
-/// Runs the demo, and writes the recording and the excerpt. With `check`, it only compares them
-/// with the demo's output.
+/// Runs the demo, and writes the recording. With `check`, it only compares the recording with the
+/// demo's output.
 pub(super) fn record(check: bool) -> Result<()> {
     let lines = play()?;
-    let shown: Vec<String> = lines.iter().map(|line| line.text.clone()).collect();
 
     if check {
         let written = fs::read_to_string(file(CAST)).with_context(|| format!("read {CAST}"))?;
         let written = texts(&written).with_context(|| format!("understand {CAST}"))?;
+        let shown: Vec<String> = lines.into_iter().map(|line| line.text).collect();
         compare(&written, &shown)?;
-        let page = page()?;
-        ensure!(
-            with_excerpt(&page, &written)? == page,
-            "{PAGE} holds another excerpt than {CAST}: write both with `cargo xtask demo --record`"
-        );
-        tell::say(&format!("{CAST} and {PAGE} show what was shown."));
+        tell::say(&format!("{CAST} shows what was shown."));
         return Ok(());
     }
 
-    let page = with_excerpt(&page()?, &shown)?;
     fs::write(file(CAST), cast(&lines)).with_context(|| format!("write {CAST}"))?;
-    fs::write(file(PAGE), page).with_context(|| format!("write {PAGE}"))?;
-    tell::say(&format!("{CAST} and the excerpt in {PAGE} are written."));
+    tell::say(&format!("{CAST} is written."));
     Ok(())
 }
 
@@ -142,40 +125,9 @@ fn compare(written: &[String], shown: &[String]) -> Result<()> {
     let difference: Vec<String> = removed.chain(added).collect();
     bail!(
         "the demo no longer shows what {CAST} does; with times, names and ports masked:\n{}\nif that is meant, run \
-         `cargo xtask demo --record`, and commit {CAST} and {PAGE}",
+         `cargo xtask demo --record`, and commit {CAST}",
         difference.join("\n")
     )
-}
-
-/// Replaces the page's excerpt with one made from `lines`.
-fn with_excerpt(page: &str, lines: &[String]) -> Result<String> {
-    let place = page
-        .split_once(BEGIN)
-        .and_then(|(before, rest)| rest.split_once(END).map(|(_, after)| (before, after)));
-    let (before, after) = place.with_context(|| format!("{PAGE} lacks {BEGIN} and {END}"))?;
-
-    let act = chapter(lines, ACTS[SHOWN].title)?;
-    let summary = chapter(lines, tell::SUMMARY)?;
-    let excerpt = [act, summary].map(|lines| lines.join("\n")).join("\n\n");
-    Ok(format!("{before}{BEGIN}\n\n```text\n{excerpt}\n```\n\n{END}{after}"))
-}
-
-/// The lines from one title to the next, without trailing blank lines or the rest of the title.
-fn chapter<'l>(lines: &'l [String], title: &str) -> Result<Vec<&'l str>> {
-    let start = format!("━━ {title} ━");
-    let mut rest = lines.iter().skip_while(|line| !line.starts_with(&start));
-    let heading = rest.next().with_context(|| format!("nothing is shown under {title:?}"))?;
-    let mut chapter = vec![heading.as_str()];
-    chapter.extend(rest.take_while(|line| !line.starts_with("━━ ")).map(|line| line.trim_end()));
-    // The closing narration is not part of the summary.
-    while chapter.last().is_some_and(|line| line.is_empty() || line.starts_with('▸')) {
-        chapter.pop();
-    }
-    Ok(chapter)
-}
-
-fn page() -> Result<String> {
-    fs::read_to_string(file(PAGE)).with_context(|| format!("read {PAGE}"))
 }
 
 /// Resolves a path from the repository root.
@@ -223,16 +175,5 @@ mod tests {
         let (_, differ) = error.split_once("masked:\n").unwrap();
         assert!(differ.starts_with("- b\n- c\n- d\n+ B\n+ c\nif that is meant"), "{error}");
         assert!(error.contains("cargo xtask demo --record"), "{error}");
-    }
-
-    #[test]
-    fn the_page_holds_the_excerpt_of_the_recording() {
-        let lines = texts(&fs::read_to_string(file(CAST)).unwrap()).unwrap();
-        let page = page().unwrap();
-        assert_eq!(with_excerpt(&page, &lines).unwrap(), page);
-        let (_, rest) = page.split_once(BEGIN).unwrap();
-        let excerpt = rest.split_once(END).unwrap().0;
-        assert!(excerpt.lines().count() <= 30, "{excerpt}");
-        with_excerpt("no place", &lines).unwrap_err();
     }
 }
