@@ -275,14 +275,16 @@ impl Comparison {
         let forced = format!("{flags} {force}");
         let before = self.live().await?;
         let (plain_revision, belay_revision) = &target.revisions;
-        let (plain, mut belay) = try_join!(
-            self.plain.roll_back(plain_revision, &forced),
-            self.belay.roll_back(belay_revision, &flags)
-        )?;
+        let mut belay = self.belay.roll_back(belay_revision, &flags).await?;
         if belay.stderr.contains(CONFLICT) {
             self.forbid_conflict_on_images(&target, &belay)?;
+            // After a conflict, Helm forgets the objects that the rollback should have deleted.
+            // So plain Helm gets the same first attempt.
+            drop(self.plain.roll_back(plain_revision, &flags).await?);
             belay = self.belay.roll_back(belay_revision, &forced).await?;
         }
+        let plain = self.plain.roll_back(plain_revision, &forced).await?;
+
         self.deployed = target;
         self.check_rollback(&before, [plain.status.success(), belay.status.success()], &belay).await
     }
@@ -650,7 +652,7 @@ async fn play(mode: Mode, seed: usize) -> Result<usize> {
 #[rstest]
 #[case::sample(0..1)]
 #[case::exhaustive_every_action(1..10)]
-#[case::exhaustive_five_hundred(10..37)]
+#[case::soak_five_hundred(10..37)]
 #[tokio::test(flavor = "multi_thread")]
 async fn belay_is_never_worse_than_plain_helm(
     #[case] seeds: std::ops::Range<usize>,
