@@ -80,7 +80,6 @@ impl<'v> Package<'v> {
             Component::Helm3 => (&["kubernetes-helm"], "3.19.0", Some("helm")),
             Component::Helm4 => (&["kubernetes-helm"], "4.2.0", Some("helm")),
             Component::Registry => (&["crane"], "0.21.6", Some("crane")),
-            Component::Yq => (&["go-yq"], "4.53.2", None),
             Component::ArgoCd => (&["argocd-cli", "redis-server==8.8.0"], "3.4.3", None),
             Component::Tools => (
                 &[
@@ -227,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_default_versions_are_pinned() {
-        for component in Component::CLUSTER.into_iter().chain([Component::Yq]) {
+        for component in Component::CLUSTER {
             let package = Package::of(component, DEFAULT_KUBERNETES).unwrap();
             assert!(package.archives().is_some(), "packages.sha256 lacks {:?}", package.specs());
         }

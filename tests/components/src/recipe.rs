@@ -24,8 +24,6 @@ pub enum Component {
     /// Argo CD, with the Redis that it needs. Its module cannot be built, so it comes only
     /// prebuilt.
     ArgoCd,
-    /// yq, the baseline in the post-renderer's benchmarks.
-    Yq,
     /// krew, which installs the plugin, and the validator of its manifests.
     Krew,
     /// helmfile, kustomize, Ansible, and OpenTofu with its Helm provider. Only prebuilt.
@@ -57,7 +55,6 @@ pub enum Binary {
     /// `argocd`, which also runs each of Argo CD's servers
     ArgoCd,
     Redis,
-    Yq,
     Krew,
     ValidateKrewManifest,
     Helmfile,
@@ -81,13 +78,12 @@ pub(crate) enum Recipe {
 
 impl Component {
     /// In the order they are installed: what most tests need comes first.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 12] = [
         Self::Etcd,
         Self::Registry,
         Self::Kubernetes,
         Self::Helm3,
         Self::Helm4,
-        Self::Yq,
         Self::Keda,
         Self::Krew,
         Self::ArgoRollouts,
@@ -112,7 +108,6 @@ impl Component {
             Self::Keda => "keda",
             Self::ArgoRollouts => "argo-rollouts",
             Self::ArgoCd => "argo-cd",
-            Self::Yq => "yq",
             Self::Krew => "krew",
             Self::Tools => "tools",
             Self::Cross => "cross",
@@ -136,7 +131,6 @@ impl Component {
             Self::Keda => "github.com/kedacore/keda/v2",
             Self::ArgoRollouts => "github.com/argoproj/argo-rollouts",
             Self::ArgoCd => "github.com/argoproj/argo-cd/v3",
-            Self::Yq => "github.com/mikefarah/yq/v4",
             Self::Krew => "sigs.k8s.io/krew",
             Self::Tools | Self::Cross | Self::Linters => "",
         }
@@ -158,7 +152,6 @@ impl Component {
             Self::Keda => &[Binary::KedaOperator],
             Self::ArgoRollouts => &[Binary::RolloutsController],
             Self::ArgoCd => &[Binary::ArgoCd, Binary::Redis],
-            Self::Yq => &[Binary::Yq],
             Self::Krew => &[Binary::Krew, Binary::ValidateKrewManifest],
             Self::Tools => &[Binary::Helmfile, Binary::Kustomize, Binary::Tofu, Binary::Python],
             Self::Cross => &[Binary::Rustc, Binary::Actionlint],
@@ -242,7 +235,6 @@ impl Component {
             // Their versions are constants in the source.
             Self::Etcd
             | Self::Registry
-            | Self::Yq
             | Self::ArgoRollouts
             | Self::ArgoCd
             | Self::Tools
@@ -271,7 +263,6 @@ impl Binary {
             Self::RolloutsController => "rollouts-controller",
             Self::ArgoCd => "argocd",
             Self::Redis => "redis-server",
-            Self::Yq => "yq",
             Self::Krew => "krew",
             Self::ValidateKrewManifest => "validate-krew-manifest",
             Self::Helmfile => "helmfile",
@@ -298,7 +289,6 @@ impl Binary {
             Self::KedaOperator => Component::Keda,
             Self::RolloutsController => Component::ArgoRollouts,
             Self::ArgoCd | Self::Redis => Component::ArgoCd,
-            Self::Yq => Component::Yq,
             Self::Krew | Self::ValidateKrewManifest => Component::Krew,
             Self::Helmfile | Self::Kustomize | Self::Tofu | Self::Python => Component::Tools,
             Self::Rustc | Self::Actionlint => Component::Cross,

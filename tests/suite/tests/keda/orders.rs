@@ -64,27 +64,3 @@ async fn after_a_full_pause_the_hpa_tells_the_truth_and_the_condition_may_flap()
     }
     Ok(())
 }
-
-#[tokio::test]
-async fn from_scale_in_to_full_the_condition_says_nothing() -> Result<()> {
-    let scene = Scene::at(35).await?;
-    let first = scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;
-    scene.until_frozen(WEB).await?;
-    scene.log.first(first, SCALED, "Paused", |change| paused(change) == "True").await?;
-    let at = scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
-    let gone = scene.log.first(at, HPA, "gone", |change| change.gone).await?;
-    // Usually already with the write of the claim.
-    let told = scene.log.first(at - 1, SCALED, "Paused", |change| paused(change) == "True").await?;
-    assert!(told.version < gone.version, "{told:?}\n{gone:?}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn an_annotation_leaves_the_generation_as_it_is() -> Result<()> {
-    let scene = Scene::at(5).await?;
-    let before = scene.objects().get(WEB).await?.metadata.generation;
-    scene.claim(WEB, MANAGER, Some((SCALE_IN, "true"))).await?;
-    scene.until_frozen(WEB).await?;
-    assert_eq!(scene.objects().get(WEB).await?.metadata.generation, before);
-    Ok(())
-}

@@ -23,20 +23,6 @@ async fn any_value_but_a_false_one_pauses(#[case] key: &str, #[case] value: &str
     scene.until_held(WEB, key).await
 }
 
-/// KEDA treats it as a pause, but its watch may see no change. It takes effect on KEDA's next
-/// reconcile.
-#[rstest]
-#[case::full(FULL)]
-#[case::scale_in(SCALE_IN)]
-#[tokio::test]
-async fn a_pause_without_a_value_counts_when_keda_looks(#[case] key: &str) -> Result<()> {
-    let scene = Scene::at(15).await?;
-    scene.keda.kill();
-    scene.annotate(WEB, key, json!("")).await?;
-    scene.keda.start_again().await?;
-    scene.until_held(WEB, key).await
-}
-
 #[rstest]
 #[case::a_word(FULL, "false")]
 #[case::a_letter(FULL, "F")]

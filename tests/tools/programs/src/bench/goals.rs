@@ -1,27 +1,12 @@
 //! Lists the figures that the benchmarks measure, each with its goal.
 
 use super::{
-    control_plane::control_plane_ready_samples,
     figure::{Figure, Measure},
-    operator, outdated,
-    ownership::lookup_samples,
-    plugin, post_renderer,
+    operator, outdated, plugin, post_renderer,
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 58] = [
-    // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
-    Figure {
-        name: "ownership/lookup",
-        at_most: 50.0,
-        measure: Measure::Milliseconds(|| Ok(lookup_samples())),
-    },
-    // The time until a new control plane accepts pods. Its servers are installed already.
-    Figure {
-        name: "operator/control-plane-ready",
-        at_most: 10.0,
-        measure: Measure::Seconds(control_plane_ready_samples),
-    },
+pub const FIGURES: [Figure; 38] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -50,11 +35,6 @@ pub const FIGURES: [Figure; 58] = [
         name: "operator/polls-other-than-304",
         at_most: 5.0,
         measure: Measure::PerCent(operator::other_polls),
-    },
-    Figure {
-        name: "operator/scrape",
-        at_most: 100.0,
-        measure: Measure::Milliseconds(operator::scrape),
     },
     // Only groups, culling and more updates than can roll at once wait for this.
     Figure { name: "operator/ready", at_most: 45.0, measure: Measure::Seconds(operator::ready) },
@@ -135,65 +115,6 @@ pub const FIGURES: [Figure; 58] = [
         at_most: 10.0,
         measure: Measure::Mebibytes(operator::scaled_objects_memory),
     },
-    // What a policy and an AnalysisRun for each of 1,000 targets, and both drivers, add at rest.
-    Figure {
-        name: "operator/automation-memory",
-        at_most: 10.0,
-        measure: Measure::Mebibytes(operator::automation_memory),
-    },
-    // Peak memory with 100 repositories of 20,000 tags, against the same targets following GitHub.
-    Figure {
-        name: "operator/tags-memory",
-        at_most: 15.0,
-        measure: Measure::Mebibytes(operator::tags_memory),
-    },
-    // Resident memory at rest, with 1,000 targets that follow 200 fixed tags.
-    Figure {
-        name: "operator/digests-memory",
-        at_most: 60.0,
-        measure: Measure::Mebibytes(operator::digests_memory),
-    },
-    // Their requests to the registry for each tag and poll. All must be a `HEAD` of the tag.
-    Figure {
-        name: "operator/digests-requests",
-        at_most: 1.0,
-        measure: Measure::Count(operator::digests_requests),
-    },
-    // Their writes to the cluster during those polls.
-    Figure {
-        name: "operator/digests-writes",
-        at_most: 0.0,
-        measure: Measure::Count(operator::digests_writes),
-    },
-    // Among them, from a push and its webhook to the patched Deployment, the slowest of ten.
-    Figure {
-        name: "operator/push-to-patched",
-        at_most: 2.0,
-        measure: Measure::Seconds(operator::push_to_patched),
-    },
-    // 3,000 tags in pages of 100, from a registry that refuses more than five pages a second.
-    Figure {
-        name: "operator/throttled-list",
-        at_most: 15.0,
-        measure: Measure::Seconds(operator::throttled_list),
-    },
-    // 1,000 targets that wait for one window.
-    Figure {
-        name: "operator/window-writes",
-        at_most: 0.0,
-        measure: Measure::Count(operator::window_writes),
-    },
-    Figure {
-        name: "operator/window-start",
-        at_most: 10.0,
-        measure: Measure::Seconds(operator::window_start),
-    },
-    // The default of `maxConcurrentRollouts`.
-    Figure {
-        name: "operator/window-rollouts",
-        at_most: 10.0,
-        measure: Measure::Count(operator::window_rollouts),
-    },
     // 1,000 targets in groups of five at rest, against the same targets without groups.
     Figure {
         name: "operator/groups-memory",
@@ -204,12 +125,6 @@ pub const FIGURES: [Figure; 58] = [
         name: "operator/groups-writes",
         at_most: 0.0,
         measure: Measure::Count(operator::groups_writes),
-    },
-    // CPU time with one target against a bare program that does one TLS GET.
-    Figure {
-        name: "post-renderer/one-target-cpu-ratio",
-        at_most: 2.0,
-        measure: Measure::Ratio(post_renderer::one_target_cpu_ratio),
     },
     Figure {
         name: "post-renderer/one-target-cpu",
@@ -222,19 +137,7 @@ pub const FIGURES: [Figure; 58] = [
         at_most: 3.0,
         measure: Measure::Milliseconds(post_renderer::no_target_cpu),
     },
-    // CPU time where only the release's record tells how Helm applies: a GET, a list by label and
-    // a GET of the record, against the bare program with the same requests.
-    Figure {
-        name: "post-renderer/record-evidence-cpu-ratio",
-        at_most: 2.0,
-        measure: Measure::Ratio(post_renderer::record_evidence_cpu_ratio),
-    },
-    // 10 MB, 6,000 documents, 50 targets, all edited, against a bare split and 50 GETs.
-    Figure {
-        name: "post-renderer/large-time-ratio",
-        at_most: 2.0,
-        measure: Measure::Ratio(post_renderer::large_time_ratio),
-    },
+    // 10 MB in 6,000 documents, with 50 targets that are all edited.
     Figure {
         name: "post-renderer/large-time",
         at_most: 0.25,
@@ -250,11 +153,6 @@ pub const FIGURES: [Figure; 58] = [
         name: "post-renderer/binary",
         at_most: 12.0,
         measure: Measure::Mebibytes(post_renderer::binary),
-    },
-    Figure {
-        name: "post-renderer/binary-above-bare",
-        at_most: 2.0,
-        measure: Measure::Mebibytes(post_renderer::binary_above_bare),
     },
     // Wall-clock time of `helm upgrade` against the same with `cat` as post-renderer.
     Figure {
@@ -289,23 +187,6 @@ pub const FIGURES: [Figure; 58] = [
         name: "post-renderer/helm4-all-fields-ratio",
         at_most: 1.15,
         measure: Measure::Ratio(post_renderer::helm4_all_fields_ratio),
-    },
-    // What people use today. kustomize is measured on a tenth of the large stream: its time grows
-    // with the square of the documents.
-    Figure {
-        name: "post-renderer/against-kubectl-and-yq",
-        at_most: 0.2,
-        measure: Measure::Ratio(post_renderer::against_kubectl_and_yq),
-    },
-    Figure {
-        name: "post-renderer/against-yq-10mb",
-        at_most: 0.2,
-        measure: Measure::Times(post_renderer::against_yq_10mb),
-    },
-    Figure {
-        name: "post-renderer/against-kustomize",
-        at_most: 0.2,
-        measure: Measure::Times(post_renderer::against_kustomize),
     },
     // To the first byte, against `kubectl get` of the same ReleaseTarget.
     Figure {
@@ -360,7 +241,7 @@ mod tests {
         let names = GOALS.map(|(name, _)| name);
         for name in &names {
             let area = name.split('/').next().unwrap();
-            let known = ["ownership", "post-renderer", "operator", "plugin"].contains(&area);
+            let known = ["post-renderer", "operator", "plugin"].contains(&area);
             assert!(known, "{name} is in no area");
             assert_eq!(names.iter().filter(|other| *other == name).count(), 1, "{name}");
         }

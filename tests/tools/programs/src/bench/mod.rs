@@ -1,13 +1,11 @@
 //! Benchmarks: measures figures and reports them against their goals.
 
-pub mod control_plane;
 pub mod figure;
 pub mod goals;
 pub mod machine;
 pub mod meter;
 pub mod operator;
 pub mod outdated;
-pub mod ownership;
 pub mod plugin;
 pub mod post_renderer;
 mod programs;

@@ -171,7 +171,7 @@ mod tests {
 
     const FAKES: [Figure; 3] = [
         Figure {
-            name: "ownership/a",
+            name: "plugin/a",
             at_most: 50.0,
             measure: Measure::Milliseconds(|| Ok(vec![Duration::from_millis(20); 5])),
         },
@@ -199,7 +199,7 @@ mod tests {
         let text = report_of(None, true, raw.path()).unwrap();
         let report: Value = serde_json::from_str(&text).unwrap();
         let expected = json!({"figures": [
-            {"name": "ownership/a", "value": 20.0, "unit": "ms", "goal": "at most 50 ms", "met": true},
+            {"name": "plugin/a", "value": 20.0, "unit": "ms", "goal": "at most 50 ms", "met": true},
             {"name": "operator/b", "value": 3.0, "unit": "s", "goal": "at most 1 s", "met": false},
             {"name": "operator/c", "value": null, "unit": "s", "goal": "at most 1 s", "met": false},
         ]});
@@ -209,15 +209,15 @@ mod tests {
     #[test]
     fn only_figures_with_the_prefix_are_measured() {
         let raw = tempfile::tempdir().unwrap();
-        let text = report_of(Some("ownership/"), true, raw.path()).unwrap();
-        assert!(text.contains("ownership/a") && !text.contains("operator/"), "{text}");
+        let text = report_of(Some("plugin/"), true, raw.path()).unwrap();
+        assert!(text.contains("plugin/a") && !text.contains("operator/"), "{text}");
     }
 
     #[test]
     fn a_prefix_of_no_figure_is_an_error_that_names_them() {
         let raw = tempfile::tempdir().unwrap();
         let error = report_of(Some("none"), true, raw.path()).unwrap_err().to_string();
-        assert!(error.contains("ownership/a, operator/b, operator/c"), "{error}");
+        assert!(error.contains("plugin/a, operator/b, operator/c"), "{error}");
     }
 
     #[test]
@@ -225,7 +225,7 @@ mod tests {
         let raw = tempfile::tempdir().unwrap();
         fs::write(raw.path().join("operator-c.json"), "of an earlier run").unwrap();
         report_of(None, true, raw.path()).unwrap();
-        let text = fs::read_to_string(raw.path().join("ownership-a.json")).unwrap();
+        let text = fs::read_to_string(raw.path().join("plugin-a.json")).unwrap();
         let kept: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(kept["samples"], json!([20.0, 20.0, 20.0, 20.0, 20.0]));
         assert_eq!((&kept["low"], &kept["high"]), (&json!(20.0), &json!(20.0)));
@@ -244,8 +244,7 @@ mod tests {
             .map(|line| line.split("  ").filter(|cell| !cell.is_empty()).map(str::trim).collect())
             .collect();
         assert_eq!(words[0], HEADINGS);
-        let measured =
-            ["ownership/a", "20.000 ms", "20.000 to 20.000", "5", "at most 50 ms", "yes"];
+        let measured = ["plugin/a", "20.000 ms", "20.000 to 20.000", "5", "at most 50 ms", "yes"];
         assert_eq!(words[1], measured);
         assert_eq!(words[3], ["operator/c", "–", "–", "0", "at most 1 s", "NO"]);
     }

@@ -1,8 +1,6 @@
 //! The operator's figures: what a thousand targets cost at rest, and how quickly things move.
 
-mod automation;
 mod counts;
-mod digests;
 mod fleet;
 mod groups;
 mod history;
@@ -10,9 +8,6 @@ mod moves;
 mod pauses;
 mod rest;
 mod scene;
-mod scrape;
-mod tags;
-mod window;
 
 use std::sync::OnceLock;
 
@@ -20,8 +15,6 @@ use anyhow::{Result, anyhow};
 use belay_testkit::wait;
 
 pub use self::{
-    automation::automation_memory,
-    digests::{digests_memory, digests_requests, digests_writes, push_to_patched},
     fleet::release_cpu,
     moves::{
         deploy_to_patched, fifty_at_once, publish_to_patched, pull_error_to_reverted,
@@ -32,9 +25,6 @@ pub use self::{
         adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, other_polls,
         ready, rest_cpu, rest_memory, rest_writes, restart_cpu, restart_growth,
     },
-    scrape::scrape,
-    tags::{tags_memory, throttled_list},
-    window::{window_rollouts, window_start, window_writes},
 };
 
 /// Runs a measurement that several figures share, the first time that one of them needs it.

@@ -65,10 +65,6 @@ impl Workspace {
         let words = ["-n", namespace, "--kube-context", "", "--kubeconfig"];
         Ok(job.args(words).args([kubeconfig]))
     }
-
-    pub(super) fn bare(&self, input: &Path, mode: &str) -> Result<Job> {
-        Ok(self.job(&self.programs.path("bare")?, input)?.args([mode]))
-    }
 }
 
 /// A workspace, and an API server with one namespace.
@@ -155,16 +151,6 @@ impl Bed {
     /// `belay` in this bed's namespace.
     pub(super) fn belay(&self, input: &Path) -> Result<Job> {
         self.workspace.belay(input, &self.namespace, &self.kubeconfig)
-    }
-
-    /// The bare program in a mode that makes requests.
-    pub(super) fn bare(&self, input: &Path, mode: &str) -> Result<Job> {
-        Ok(self.workspace.bare(input, mode)?.args([&self.kubeconfig]))
-    }
-
-    pub(super) fn path(&self, index: usize) -> String {
-        let name = stream::name(index);
-        format!("/apis/apps/v1/namespaces/{}/deployments/{name}", self.namespace)
     }
 }
 

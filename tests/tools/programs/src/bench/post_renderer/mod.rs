@@ -1,12 +1,10 @@
-//! Compares the post-renderer with `bare`, a minimal program that makes the same requests and is
-//! built with it.
+//! What the post-renderer costs, by itself and as a part of `helm upgrade`.
 //!
 //! Short runs are measured in CPU time, because scheduling dominates a few milliseconds of
 //! wall-clock time. Runs that a user waits for are measured in wall-clock time. Each figure has its
 //! own API server.
 
 mod bed;
-mod beside;
 pub mod stream;
 mod upgrade;
 
@@ -14,11 +12,10 @@ use std::{fs, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_testkit::wait;
 
 use self::{
     bed::{Bed, Forbidden, Workspace},
-    stream::{RELEASE, Size, Stream},
+    stream::{Size, Stream},
 };
 use super::{
     meter::{Job, Usage},
@@ -35,26 +32,19 @@ const LARGE: Size = Size { documents: 6_000, bytes: 10_000_000 };
 /// Targets in the large chart.
 const LARGE_TARGETS: usize = 50;
 
-/// Pairs of runs that take milliseconds.
-const PAIRS: usize = 100;
+/// Runs that take milliseconds.
+const RUNS: usize = 100;
 
-/// Pairs of runs of the large stream.
-const LARGE_PAIRS: usize = 40;
+/// Runs of the large stream.
+const LARGE_RUNS: usize = 40;
 
 /// Unmeasured runs that load the programs and inputs into memory.
 const WARM_UP: usize = 3;
 
-/// CPU time of a run with one target, relative to one GET by the bare program.
-pub fn one_target_cpu_ratio() -> Result<Ratio> {
-    let (bed, stream, belay) = with_targets(SMALL, 1)?;
-    let bare = bare(&bed, "get", &stream)?;
-    against(&belay, &bare, |usage| usage.cpu, PAIRS)
-}
-
 /// CPU time of a run with one target.
 pub fn one_target_cpu() -> Result<Vec<Duration>> {
     let (_bed, _, belay) = with_targets(SMALL, 1)?;
-    samples(&belay, |usage| usage.cpu, PAIRS)
+    samples(&belay, |usage| usage.cpu, RUNS)
 }
 
 /// CPU time of a run without targets. Fails if belay connects to the server in its kubeconfig.
@@ -65,64 +55,25 @@ pub fn no_target_cpu() -> Result<Vec<Duration>> {
     let stream = stream::stream(SMALL, 0);
     let input = workspace.file("stream.yaml", &stream.bytes)?;
     let belay = workspace.belay(&input, "bench", &kubeconfig)?.expecting(stream.bytes);
-    let used = samples(&belay, |usage| usage.cpu, PAIRS)?;
+    let used = samples(&belay, |usage| usage.cpu, RUNS)?;
     forbidden.require_untouched()?;
     Ok(used)
-}
-
-/// CPU time of a Helm 4 run that must read the apply method from the release record, relative to
-/// the same three requests by the bare program.
-pub fn record_evidence_cpu_ratio() -> Result<Ratio> {
-    const TARGET: usize = 1;
-    let bed = Bed::start()?;
-    install(&bed, TARGET)?;
-    bed.roll(&bed.namespace, &[TARGET])?;
-
-    let (document, stripped) = stream::helm4(TARGET);
-    let input = bed.workspace.file("stream.yaml", &document)?;
-    let belay = bed.belay(&input)?.expecting(stripped);
-    let bare = bed.bare(&input, "get-record")?;
-    let bare = bare.args([&bed.namespace, RELEASE, &bed.path(TARGET)]);
-    against(&belay, &bare, |usage| usage.cpu, PAIRS)
-}
-
-/// Installs the release with Helm 4, to create its release record.
-fn install(bed: &Bed, target: usize) -> Result<()> {
-    let chart =
-        bed.workspace.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
-    let template = stream::target(target, stream::CHART_TAG);
-    bed.workspace.file("chart/templates/deployment.yaml", &template)?;
-    let helm = bed
-        .cluster
-        .tool(Binary::Helm4)?
-        .args(["install", RELEASE, "-n", &bed.namespace])
-        .arg(chart.parent().context("a chart has a folder")?);
-    wait::block_on(helm.ok())??;
-    Ok(())
-}
-
-/// Wall-clock time to edit every target in the large stream, relative to the bare program, which
-/// splits the stream and makes the same requests.
-pub fn large_time_ratio() -> Result<Ratio> {
-    let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
-    let bare = bare(&bed, "split-get", &stream)?.expecting(stream.bytes);
-    against(&belay, &bare, |usage| usage.wall, LARGE_PAIRS)
 }
 
 /// Wall-clock time of a run on the large stream.
 pub fn large_time() -> Result<Vec<Duration>> {
     let (_bed, _, belay) = with_targets(LARGE, LARGE_TARGETS)?;
-    samples(&belay, |usage| usage.wall, LARGE_PAIRS)
+    samples(&belay, |usage| usage.wall, LARGE_RUNS)
 }
 
 /// Peak memory on the large stream minus that on empty input, as a multiple of the input size.
 /// Fails if the system's measurement is unreliable.
 pub fn large_memory() -> Result<Vec<f64>> {
-    const RUNS: usize = 11;
+    const MEMORY_RUNS: usize = 11;
     let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
     let empty = bed.belay(&bed.workspace.file("nothing", "")?)?.expecting("");
     let length = float(stream.bytes.len() as u64);
-    (0..RUNS).map(|_| Ok((float(peak(&belay)?) - float(peak(&empty)?)) / length)).collect()
+    (0..MEMORY_RUNS).map(|_| Ok((float(peak(&belay)?) - float(peak(&empty)?)) / length)).collect()
 }
 
 fn peak(job: &Job) -> Result<u64> {
@@ -134,18 +85,9 @@ fn peak(job: &Job) -> Result<u64> {
 
 /// The size of `belay`, in bytes.
 pub fn binary() -> Result<Vec<f64>> {
-    Ok(vec![size_of("belay")?])
-}
-
-/// The size of `belay` minus that of the bare program, in bytes.
-pub fn binary_above_bare() -> Result<Vec<f64>> {
-    Ok(vec![size_of("belay")? - size_of("bare")?])
-}
-
-fn size_of(program: &str) -> Result<f64> {
-    let path = Programs::find()?.path(program)?;
+    let path = Programs::find()?.path("belay")?;
     let file = fs::metadata(&path).with_context(|| format!("look at {}", path.display()))?;
-    Ok(float(file.len()))
+    Ok(vec![float(file.len())])
 }
 
 /// Helm 3's `helm upgrade` with belay, relative to `cat` as the post-renderer.
@@ -178,21 +120,6 @@ pub fn helm4_all_fields_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm4, 1, 10)
 }
 
-/// Wall-clock time for one target, relative to an equivalent script of kubectl and yq.
-pub fn against_kubectl_and_yq() -> Result<Ratio> {
-    beside::kubectl_and_yq()
-}
-
-/// Wall-clock time on the large stream with one target, relative to yq, which is given the image.
-pub fn against_yq_10mb() -> Result<Vec<f64>> {
-    beside::yq()
-}
-
-/// Wall-clock time on a tenth of the large stream, relative to kustomize, which is given the image.
-pub fn against_kustomize() -> Result<Vec<f64>> {
-    beside::kustomize()
-}
-
 /// Creates the live objects of a stream's targets, and a belay job that preserves all their images.
 fn with_targets(size: Size, targets: usize) -> Result<(Bed, Stream, Job)> {
     let bed = Bed::start()?;
@@ -201,12 +128,6 @@ fn with_targets(size: Size, targets: usize) -> Result<(Bed, Stream, Job)> {
     let input = bed.workspace.file("stream.yaml", &stream.bytes)?;
     let belay = bed.belay(&input)?.expecting(&*stream.preserved);
     Ok((bed, stream, belay))
-}
-
-/// A job in which the bare program reads a stream and makes the requests for its targets.
-fn bare(bed: &Bed, mode: &str, stream: &Stream) -> Result<Job> {
-    let input = bed.workspace.file("stream.yaml", &stream.bytes)?;
-    Ok(bed.bare(&input, mode)?.args(stream.targets.iter().map(|index| bed.path(*index))))
 }
 
 fn warm_up(jobs: &[&Job]) -> Result<()> {
@@ -226,13 +147,6 @@ fn samples(job: &Job, time_of: impl Fn(&Usage) -> Duration, runs: usize) -> Resu
 fn against(a: &Job, b: &Job, time_of: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Ratio> {
     warm_up(&[a, b])?;
     interleaved(|| Ok(time_of(&a.run()?)), || Ok(time_of(&b.run()?)), pairs)
-}
-
-/// Like `against`, with fewer pairs. Too imprecise for a ratio close to 1.
-fn few(a: &Job, b: &Job, time_of: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Vec<f64>> {
-    a.run()?;
-    let pair = |_| Ok(time_of(&a.run()?).div_duration_f64(time_of(&b.run()?)));
-    (0..pairs).map(pair).collect()
 }
 
 #[expect(clippy::cast_precision_loss, reason = "sizes far below 2^53 bytes")]
