@@ -13,6 +13,7 @@ use super::{
     blocked,
     chart::{Chart, ChartContainer},
     healthy::{self, HealthyVersion, Unhealthy},
+    slot::Role,
 };
 use crate::{
     Error,
@@ -52,17 +53,6 @@ pub(super) struct FollowedImage {
     pub(super) role: Role,
     pub(super) live: Option<ImageRef>,
     pub(super) version: Result<HealthyVersion, Unhealthy>,
-}
-
-/// Where the version of an image comes from. If images share a key, the first role decides.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Role {
-    /// The target's own pods show whether a version is healthy.
-    WithPods,
-    /// The target is a CronJob, or is scaled to zero.
-    WithoutPods,
-    /// The image is that of a hook, Job or CronJob, to which each upgrade copies the target's.
-    Copy,
 }
 
 impl ContainerImage {

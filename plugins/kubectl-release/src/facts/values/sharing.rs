@@ -10,7 +10,8 @@ use belay_render_rules::kept::compare;
 use super::{
     chart::{self, ChartContainer},
     healthy::{HealthyVersion, Unhealthy},
-    installation::{ContainerImage, FollowedImage, Installation, Role},
+    installation::{ContainerImage, FollowedImage, Installation},
+    slot::Role,
 };
 use crate::facts::helm::Record;
 

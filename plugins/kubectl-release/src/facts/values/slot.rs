@@ -6,7 +6,7 @@
 use belay_engine::image::Repository;
 use serde_json::Value;
 
-use super::{healthy::HealthyVersion, installation::Role, key::Key};
+use super::{healthy::HealthyVersion, key::Key};
 
 /// A key that takes an image's version.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +56,17 @@ pub struct Affixes {
 pub struct Setting {
     pub key: Key,
     pub value: String,
+}
+
+/// Where the version of an image comes from. If images share a key, the first role decides.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    /// The target's own pods show whether a version is healthy.
+    WithPods,
+    /// The target is a CronJob, or is scaled to zero.
+    WithoutPods,
+    /// The image is that of a hook, Job or CronJob, to which each upgrade copies the target's.
+    Copy,
 }
 
 /// A value that a target needs.

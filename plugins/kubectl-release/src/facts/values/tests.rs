@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use super::{
     chart::ChartContainer,
     healthy::{HealthyVersion, Unhealthy},
-    installation::{ContainerImage, FollowedImage, Role},
+    installation::{ContainerImage, FollowedImage},
     key::Key,
+    slot::Role,
     *,
 };
 

@@ -12,9 +12,9 @@ use super::{
     chart::{Chart, ChartContainer},
     choice::{self, ChosenKeys, NamedKey, key_option},
     healthy::Unhealthy,
-    installation::{FollowedImage, Installation, Role},
+    installation::{FollowedImage, Installation},
     key::Key,
-    slot::WantedValue,
+    slot::{Role, WantedValue},
 };
 use crate::Error;
 
