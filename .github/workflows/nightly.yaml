@@ -7,20 +7,29 @@ on:
 permissions:
   contents: read
 env:
-  CARGO_INCREMENTAL: "0"
   BELAY_MODEL_SEQUENCES: "300"
+  CARGO_PROFILE_DEV_DEBUG_ASSERTIONS: "true"
 jobs:
-  all:
+  tests:
     strategy:
       fail-fast: false
       matrix:
-        # The real node needs root and cgroups v1, which these runners lack. The long tables include
-        # helmGuard=keep, which needs Kubernetes 1.34.
+        kubernetes: ["1.31", "1.37"]
+        # Each long group has a job of its own, and the first job runs all others. The group `node`
+        # needs root and cgroups v1, which these runners lack.
+        selection:
+        - --all --except node,exhaustive,packages,upgrade,demo,argo,cross
+        - --group packages
+        - --group upgrade
+        - --group demo
+        - --group argo
         include:
-        - {kubernetes: "1.31", except: "node,exhaustive"}
-        - {kubernetes: "1.37", except: node}
+        # These include helmGuard=keep, which needs Kubernetes 1.34.
+        - {kubernetes: "1.37", selection: --group exhaustive}
+        - {kubernetes: "1.37", selection: --group soak}
+        - {kubernetes: "1.37", selection: --group cross}
     runs-on: ubuntu-24.04
-    timeout-minutes: 330
+    timeout-minutes: 180
     steps:
     - uses: actions/checkout@v5
       with:
@@ -28,7 +37,16 @@ jobs:
         # The group `upgrade` builds an earlier commit.
         fetch-depth: 0
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-    - run: cargo xtask test --all --except ${{ matrix.except }} --kubernetes ${{ matrix.kubernetes }}
+    - run: cargo xtask test ${{ matrix.selection }} --kubernetes ${{ matrix.kubernetes }}
+  dockerfile:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - run: docker build --file operator/Dockerfile --tag belay-operator .
+    - run: docker run --rm --read-only belay-operator --version
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
@@ -37,13 +55,14 @@ jobs:
       with:
         persist-credentials: false
     - run: cargo xtask advisories
-  model:
+  searches:
     # Its seeds differ in every run, so it must not decide whether a tag is released.
     if: github.ref_type != 'tag'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
     - run: cargo xtask model --new-seeds
+    - run: cargo xtask fuzz all

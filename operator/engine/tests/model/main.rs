@@ -129,10 +129,6 @@ fn number_from_env(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-fn sequence_count() -> u64 {
-    number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES)
-}
-
 /// The combined results of many sequences.
 #[derive(Default)]
 struct Totals {
@@ -203,7 +199,7 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_verbose: bool) -> Totals {
 #[test]
 fn random_sequences_keep_the_rules_and_come_to_rest() {
     let only_seed = number_from_env("BELAY_MODEL_SEED");
-    let sequences = sequence_count();
+    let sequences = number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or(FEW_SEQUENCES);
     let first = number_from_env("BELAY_MODEL_FIRST").unwrap_or(1);
     let seeds = only_seed.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
 
@@ -230,8 +226,6 @@ fn random_sequences_keep_the_rules_and_come_to_rest() {
 
 /// Long runs have found faults with these seeds, which the first `SEQUENCES` do not reach. If a
 /// change makes sequences draw differently, these seeds no longer reproduce those faults.
-///
-/// CI plays all of them, and a run with fewer sequences only the first ones.
 #[test]
 fn rare_faults_stay_fixed() {
     let seeds = [
@@ -239,16 +233,14 @@ fn rare_faults_stay_fixed() {
         10094, 16854, 17053, 18043, 18622, 30933, 32883, 38639, 57222, 62952, 65115, 135_086,
         153_319, 169_098, 171_955,
     ];
-    let limit = usize::try_from(sequence_count()).unwrap();
-    for seed in seeds.into_iter().take(limit) {
+    for seed in seeds {
         assert_eq!(
             Sequence::new(seed, true, false).run(),
             Ok(()),
             "BELAY_MODEL_CALM=1 BELAY_MODEL_SEED={seed}"
         );
     }
-    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 11751, 12797, 18620].into_iter().take(limit)
-    {
+    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 11751, 12797, 18620] {
         assert_eq!(Sequence::new(seed, false, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of the suite's own helpers. In `src`, they would make cargo compile the library twice.
+//! Tests of the suite's own helpers.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 

@@ -16,7 +16,7 @@ fn required_programs(program: &str) -> &'static [&'static str] {
     match program {
         "demo" => &["belay", "belay-operator", "kubectl-release"],
         "kills" => &["belay-operator"],
-        "bench" => &["belay", "belay-operator", "kubectl-release", "bare", "meter"],
+        "bench" => &["belay", "belay-operator", "kubectl-release", "meter"],
         _ => &[],
     }
 }
@@ -110,9 +110,9 @@ impl Cargo {
         let mut command = self.child(path());
         command.stdin(Stdio::null());
 
-        // The compiler is faster if its allocator, jemalloc, uses huge pages.
-        if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
-            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+        // Incremental data slows a first build down.
+        if std::env::var_os("CARGO_INCREMENTAL").is_none() {
+            command.env("CARGO_INCREMENTAL", "0");
         }
         command
     }

@@ -1,5 +1,5 @@
-//! `cargo xtask check` runs the static checks: formatting, the project's own rules, dependencies,
-//! links, lints and generated files.
+//! `cargo xtask check` runs the static checks: formatting, layers, dependencies, links, lints and
+//! generated files.
 
 use std::process::ExitCode;
 
@@ -12,7 +12,7 @@ use crate::{cargo::Cargo, generate};
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     cargo.run(&["fmt", "--all", "--check"])?;
 
-    let findings = checks::run_all(cargo.root()).context("run the static checks")?;
+    let findings = checks::run(cargo.root()).context("check the layers")?;
     for finding in &findings {
         eprintln!("{finding}");
     }

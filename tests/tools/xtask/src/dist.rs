@@ -186,11 +186,13 @@ mod tests {
     }
 
     #[test]
-    fn the_recipe_for_a_mac_uses_the_pinned_toolchain() {
+    fn builds_in_a_container_use_the_pinned_toolchain() {
         let toolchain = include_str!("../../../../rust-toolchain.toml");
         let channel = toolchain.split('"').nth(1).unwrap();
         let guide = include_str!("../../../../docs/guide/install.md");
         let (_, recipe) = guide.split_once("## On a Mac\n").unwrap();
-        assert!(recipe.contains(&format!("rust:{channel}-bookworm")));
+        for text in [recipe, include_str!("../../../../operator/Dockerfile")] {
+            assert!(text.contains(&format!("rust:{channel}-bookworm")));
+        }
     }
 }

@@ -43,7 +43,7 @@ enum Task {
     Test(test::Selection),
     /// Runs .ci/run: the static checks, the default tests, and most other groups.
     Ci,
-    /// Static checks alone: format, lints, dependencies, generated files, links.
+    /// Static checks alone: format, lints, layers, dependencies, generated files, links.
     Check,
     /// Checks the dependencies for security advisories. Needs the network.
     Advisories,
@@ -61,7 +61,7 @@ enum Task {
         #[arg(long)]
         new_seeds: bool,
     },
-    /// Long runs that do not fit into CI: fresh seeds, many repetitions.
+    /// Long random searches: histories of Helm releases, fuzzing, and the operator's model.
     Soak {
         /// How long, in minutes; in any case until the operator's model has run 2 million
         /// sequences.
@@ -91,7 +91,7 @@ enum Task {
         /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need
         /// Go), `--keep` leaves all up until Ctrl-C, `--dashboard` does that and starts the
         /// dashboard, `--kubeconfig FILE` plays on an existing cluster (and asks first, but with
-        /// `--yes`), `--record` writes docs/demo.cast and its excerpt in docs/demo.md.
+        /// `--yes`), `--record` writes docs/demo.cast.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

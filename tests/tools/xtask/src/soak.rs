@@ -1,4 +1,4 @@
-//! Soak tests: repeats with fresh seeds what CI runs once with a fixed seed.
+//! Long random searches for faults that no fixed case has.
 
 use std::{
     process::ExitCode,
@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 
 use crate::{
     cargo::Cargo,
-    test::{self, Selection},
+    test::{self, Group, Selection},
 };
 
 /// The minimum number of model sequences in a soak, however long they take.
@@ -17,14 +17,19 @@ const SEQUENCES: u64 = 2_000_000;
 /// Model sequences per round.
 const SEQUENCES_PER_ROUND: u64 = 200_000;
 
-/// Alternates fuzzing, the model and full test runs. Stops at the first failure, or once the time
-/// is up and the model has run its sequences.
+/// Runs the group `soak`, and then alternates fuzzing and the model. Stops at the first failure, or
+/// once the time is up and the model has run its sequences.
 pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     let start = Instant::now();
     let limit = Duration::from_mins(minutes);
     // Each target of the fuzzer gets an eighth of the time, but between 10 s and 15 min.
     let fuzz_seconds = (minutes * 60 / 8).clamp(10, 900);
     let first = fresh_seed()?;
+
+    let code = test::run(cargo, &Selection { group: vec![Group::Soak], ..Selection::default() })?;
+    if code != ExitCode::SUCCESS {
+        return Ok(code);
+    }
 
     let mut rounds = 0;
     let mut sequences = 0;
@@ -36,12 +41,6 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
 
         cargo.model(first + sequences, SEQUENCES_PER_ROUND)?;
         sequences += SEQUENCES_PER_ROUND;
-        if start.elapsed() < limit {
-            let code = test::run(cargo, &Selection { all: true, ..Selection::default() })?;
-            if code != ExitCode::SUCCESS {
-                return Ok(code);
-            }
-        }
         rounds += 1;
     }
 

@@ -1,16 +1,13 @@
-//! Runs all static checks on a small workspace that has one violation of each kind.
+//! Checks the layers of a small workspace that breaks them.
 
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Result, ensure};
-use xtask::checks::{Finding, run_all};
+use xtask::checks::run;
 
 const TOP: &str = r#"[workspace]
 resolver = "3"
 members = ["operator/engine", "tests/testkit"]
-
-[workspace.dependencies]
-unexplained = "1"
 "#;
 
 const ENGINE: &str = r#"[package]
@@ -35,10 +32,6 @@ fn workspace(folder: &Path) -> Result<()> {
         ("operator/engine/src/lib.rs", "pub struct Plan;\n"),
         ("tests/testkit/Cargo.toml", TESTKIT),
         ("tests/testkit/src/lib.rs", ""),
-        ("docs/architecture.md", "`docs/gone`\n"),
-        ("operator/Dockerfile", "FROM scratch\n"),
-        ("rust-toolchain.toml", "[toolchain]\nchannel = \"1.95.0\"\n"),
-        (".github/workflows/ci.yaml", "    - run: cargo test\n"),
     ] {
         let path = folder.join(path);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
@@ -50,20 +43,14 @@ fn workspace(folder: &Path) -> Result<()> {
 }
 
 #[test]
-fn every_check_takes_part() {
+fn a_forbidden_dependency_is_found() {
     let folder = tempfile::tempdir().unwrap();
     workspace(folder.path()).unwrap();
-    let findings = run_all(folder.path()).unwrap();
-    for (check, what) in [
-        ("dependencies", "no reason is given for the dependency unexplained"),
-        ("layers", "belay-engine may not depend on belay-testkit"),
-        ("paths", "docs/gone does not exist"),
-        ("outside", ".github/workflows/ci.yaml:1 runs `cargo test`"),
-        ("outside", "operator/Dockerfile has Rust None"),
-    ] {
-        let found = |finding: &Finding| finding.check == check && finding.what.contains(what);
-        assert!(findings.iter().any(found), "{check}: {what} is not among {findings:#?}");
-    }
+
+    let findings = run(folder.path()).unwrap();
+
+    let what = "belay-engine may not depend on belay-testkit";
+    assert!(findings.iter().any(|finding| finding.what.contains(what)), "{findings:#?}");
 }
 
 #[test]
@@ -71,6 +58,6 @@ fn a_folder_that_is_no_workspace_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     workspace(folder.path()).unwrap();
     fs::remove_file(folder.path().join("tests/testkit/Cargo.toml")).unwrap();
-    let error = format!("{:#}", run_all(folder.path()).unwrap_err());
+    let error = format!("{:#}", run(folder.path()).unwrap_err());
     assert!(error.contains("cargo metadata"), "{error}");
 }

@@ -1,15 +1,11 @@
-//! The static checks: reasons for dependencies, layers, paths.
+//! Checks that the crates keep to the layers of docs/architecture.md.
 //!
-//! Each check is a pure function, so that tests can show how it fails. Only [`run_all`] reads the
-//! work tree and runs cargo.
+//! The check is a pure function, so that tests can show how it fails. Only [`run`] reads the work
+//! tree and runs cargo.
 
-mod dependencies;
 mod layers;
 mod metadata;
-mod outside;
-mod paths;
 mod repository;
-mod suite;
 
 use std::{fmt, path::Path};
 
@@ -40,43 +36,22 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Runs all checks on the work tree at `root`.
+/// Checks the work tree at `root`.
 ///
 /// It checks the files that git tracks or would track, and skips ignored ones.
 ///
 /// # Errors
 ///
-/// Fails if git or cargo fails, or a file cannot be read.
-pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
+/// Fails if git or cargo fails.
+pub fn run(root: &Path) -> Result<Vec<Finding>> {
     let repository = Repository::open(root)?;
     let metadata = Metadata::read(root)?;
-    let pages = repository.texts("md")?;
-    let decisions: String = pages
-        .iter()
-        .filter(|(path, _)| path.starts_with("docs/decisions/"))
-        .map(|(_, text)| text.as_str())
-        .collect();
-
-    let mut findings = dependencies::check(&repository.text("Cargo.toml")?, &decisions);
-    findings.extend(layers::check(&metadata, repository.files()));
-    findings.extend(paths::check(repository.files(), &repository.text(paths::PAGE)?));
-
-    for path in repository.files().iter().filter(|path| path.starts_with(outside::WORKFLOWS)) {
-        findings.extend(outside::workflow(path, &repository.text(path)?));
-    }
-
-    for path in repository.files().iter().filter(|path| path.starts_with(suite::SOURCES)) {
-        findings.extend(suite::check(path, &repository.text(path)?));
-    }
-
-    findings.extend(outside::dockerfile(
-        &repository.text("operator/Dockerfile")?,
-        &repository.text("rust-toolchain.toml")?,
-    ));
-    Ok(findings)
+    Ok(layers::check(&metadata, repository.files()))
 }
 
 /// The Markdown pages of the work tree at `root`.
 pub fn pages(root: &Path) -> Result<Vec<String>> {
-    Ok(Repository::open(root)?.texts("md")?.into_keys().collect())
+    let repository = Repository::open(root)?;
+    let is_page = |path: &&String| Path::new(path).extension().is_some_and(|end| end == "md");
+    Ok(repository.files().iter().filter(is_page).cloned().collect())
 }

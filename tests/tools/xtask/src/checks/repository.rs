@@ -1,18 +1,12 @@
 //! Reads the files that git knows, or would know after `git add`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{collections::BTreeSet, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 
 /// The files of a work tree, as relative paths with `/` as the separator.
 #[derive(Debug)]
 pub(super) struct Repository {
-    root: PathBuf,
     files: BTreeSet<String>,
 }
 
@@ -38,29 +32,18 @@ impl Repository {
             .map(str::to_owned)
             .collect::<BTreeSet<_>>();
         ensure!(!files.is_empty(), "git knows no file in {}", root.display());
-        Ok(Self { root: root.to_owned(), files })
+        Ok(Self { files })
     }
 
     pub(super) fn files(&self) -> &BTreeSet<String> {
         &self.files
     }
-
-    pub(super) fn text(&self, path: &str) -> Result<String> {
-        fs::read_to_string(self.root.join(path)).with_context(|| format!("read {path}"))
-    }
-
-    /// The texts of all files with this extension, by path.
-    pub(super) fn texts(&self, extension: &str) -> Result<BTreeMap<String, String>> {
-        self.files
-            .iter()
-            .filter(|path| Path::new(path).extension().is_some_and(|found| found == extension))
-            .map(|path| Ok((path.clone(), self.text(path)?)))
-            .collect()
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn git(folder: &Path, words: &[&str]) {
@@ -84,9 +67,6 @@ mod tests {
         let repository = Repository::open(folder.path()).unwrap();
         let names: Vec<_> = repository.files().iter().map(String::as_str).collect();
         assert_eq!(names, [".gitignore", "kept.md", "sub/new.md"]);
-        let pages = repository.texts("md").unwrap();
-        assert_eq!(pages["sub/new.md"], "d");
-        assert_eq!(pages.len(), 2);
     }
 
     #[test]

@@ -25,14 +25,13 @@ pub(super) struct TestBinary {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Workspace {
-    pub(super) packages: Vec<Package>,
+struct Workspace {
+    packages: Vec<Package>,
 }
 
 #[derive(Deserialize)]
-pub(super) struct Package {
-    pub(super) name: String,
-    pub(super) manifest_path: PathBuf,
+struct Package {
+    manifest_path: PathBuf,
     targets: Vec<Target>,
     metadata: Option<Metadata>,
 }
@@ -131,7 +130,6 @@ mod tests {
 
     fn groups(kind: &str, test: bool, listed: &Value) -> Result<Vec<Group>> {
         let package: Package = serde_json::from_value(json!({
-            "name": "a",
             "manifest_path": "Cargo.toml",
             "targets": [{ "name": "a", "kind": [kind], "src_path": "a.rs", "test": test }],
             "metadata": { "groups": listed },

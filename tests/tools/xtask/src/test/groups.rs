@@ -53,24 +53,33 @@ pub(crate) enum Group {
     Krew,
     /// The scripted GitHub against GitHub's OpenAPI description. Needs npm.
     Openapi,
-    /// All cases of the long tables, such as crashes and the stories of Helm; kills and fuzzing.
-    /// Needs Go.
+    /// All cases of the long tables, such as crashes and the stories of Helm, and kills. Needs
+    /// Go.
     Exhaustive,
+    /// Long random searches on a control plane. `--all` leaves them to `cargo xtask soak`.
+    Soak,
 }
 
 impl Group {
     /// What `cargo xtask test` runs. No test of another executable may claim to be in these.
     pub(super) const DEFAULT: [Self; 2] = [Self::Units, Self::Smoke];
 
+    /// What `cargo xtask test --all` runs.
+    pub(super) fn all() -> Vec<Self> {
+        Self::value_variants().iter().copied().filter(|group| *group != Self::Soak).collect()
+    }
+
     pub(super) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of one test. It is that of its executable, unless its path has the word
+    /// The group of one test. It is that of its executable, unless its path has the word `soak` or
     /// `exhaustive`, or a module or function that starts with `needs_GROUP`.
     pub(super) fn of_test(self, test: &str) -> Self {
-        if test.split("::").any(is_exhaustive) {
-            return Self::Exhaustive;
+        for group in [Self::Soak, Self::Exhaustive] {
+            if test.split("::").any(|name| starts_with_word(name, &group.name())) {
+                return group;
+            }
         }
 
         let needs =
@@ -84,9 +93,12 @@ impl Group {
     pub(super) fn deadline(self) -> Duration {
         match self {
             // These compile, or play long tables.
-            Self::Packages | Self::Cross | Self::Node | Self::Upgrade | Self::Exhaustive => {
-                Duration::from_hours(3)
-            }
+            Self::Packages
+            | Self::Cross
+            | Self::Node
+            | Self::Upgrade
+            | Self::Exhaustive
+            | Self::Soak => Duration::from_hours(3),
             _ => Duration::from_mins(40),
         }
     }
@@ -119,11 +131,11 @@ impl Group {
     }
 }
 
-/// Whether the name of a module, function, case or value starts with the word `exhaustive`. rstest
-/// puts a number before the last two, as in `case_2_exhaustive_late`.
-fn is_exhaustive(name: &str) -> bool {
-    let after_number = name.split('_').skip_while(|word| word.parse::<u32>().is_err()).nth(1);
-    [name.split('_').next(), after_number].contains(&Some("exhaustive"))
+/// Whether the name of a module, function, case or value starts with this word. rstest puts a
+/// number before the last two, as in `case_2_exhaustive_late`.
+fn starts_with_word(name: &str, word: &str) -> bool {
+    let after_number = name.split('_').skip_while(|part| part.parse::<u32>().is_err()).nth(1);
+    [name.split('_').next(), after_number].contains(&Some(word))
 }
 
 #[cfg(test)]
@@ -142,6 +154,7 @@ mod tests {
     #[case(Group::Operator, "a::exhaustive_b", Group::Exhaustive)]
     #[case(Group::Operator, "a::case_02_exhaustive_b", Group::Exhaustive)]
     #[case(Group::Operator, "a::case_1_b::is_on_2_exhaustive_true_", Group::Exhaustive)]
+    #[case(Group::Operator, "a::case_3_soak_b::is_on_2_exhaustive_true_", Group::Soak)]
     fn a_name_can_move_a_test_to_another_group(
         #[case] own: Group,
         #[case] test: &str,

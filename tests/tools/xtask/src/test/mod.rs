@@ -1,29 +1,26 @@
 //! `cargo xtask test`: provides the servers, builds the tests, runs the chosen groups.
 
-mod examples;
 mod executables;
 mod groups;
 mod job;
 mod output;
+mod record;
 mod report;
 
-use std::{path::Path, process::ExitCode, sync::Mutex, thread};
+use std::{process::ExitCode, sync::Mutex, thread, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use belay_components::Component;
-use clap::ValueEnum as _;
 
 pub(crate) use self::groups::Group;
 use self::{
     executables::TestBinary,
     job::{Finished, Job},
+    record::Record,
 };
-use crate::{
-    cargo::{Cargo, Profile},
-    cross, downloads,
-};
+use crate::{cargo::Cargo, cross, downloads};
 
-/// Executables whose exhaustive tests run before all others, one at a time. The post-renderer's
+/// Executables whose long tests run before all others, one at a time. The post-renderer's
 /// tests keep the machine so busy that other tests would miss their deadlines. The other two give
 /// the operator only seconds to renew its Lease, or to work before it is killed.
 const ALONE: [&str; 3] =
@@ -33,16 +30,14 @@ const ALONE: [&str; 3] =
 /// the engine take longest, and the others wait for timeouts.
 const SLOW: [&str; 3] = ["operator/engine", "operator/adapters", "operator/registry"];
 
-/// Seconds that each fuzz target gets at least.
-const FUZZ_SECONDS: &str = "20";
-
 /// What to run.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Selection {
     /// Only these groups. Default: units and smoke.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) group: Vec<Group>,
-    /// Every group. Needs Go and npm.
+    /// Every group except `soak` that has not yet passed on the present files. So you can stop it,
+    /// and continue later. Needs Go and npm.
     #[arg(long, conflicts_with = "group")]
     pub(crate) all: bool,
     /// Leaves out these groups.
@@ -55,12 +50,13 @@ pub(crate) struct Selection {
 
 impl Selection {
     fn groups(&self) -> Vec<Group> {
-        let chosen = match &self.group[..] {
-            [] if self.all => Group::value_variants(),
-            [] => &Group::DEFAULT,
-            chosen => chosen,
+        let mut groups = match &self.group[..] {
+            [] if self.all => Group::all(),
+            [] => Group::DEFAULT.to_vec(),
+            chosen => chosen.to_vec(),
         };
-        chosen.iter().copied().filter(|group| !self.except.contains(group)).collect()
+        groups.retain(|group| !self.except.contains(group));
+        groups
     }
 }
 
@@ -80,63 +76,124 @@ pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
 
 /// Runs tests and prints a table; the exit code says whether all passed.
 pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
-    let groups = &selection.groups();
-    if *groups == Group::DEFAULT && selection.filter.is_none() {
+    let mut groups = selection.groups();
+    let filter = selection.filter.as_deref();
+    if groups == Group::DEFAULT && filter.is_none() {
         eprintln!(
             "On two cores, these tests take 4 to 8 minutes after the demo, or twice that alone."
         );
     }
 
+    // A filter leaves tests out, so its run says nothing about a group.
+    let record = if filter.is_none() { open_record(cargo) } else { None };
+    if let Some(record) = record.as_ref().filter(|_| selection.all) {
+        let passed = record.passed()?;
+        report::progress(&passed, &record.file());
+        groups.retain(|group| !passed.contains_key(group));
+        if groups.is_empty() {
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
+
+    let finished = run_groups(cargo, &groups, filter, record.as_ref())?;
+    report::summary(&finished);
+    if let Some(record) = &record {
+        report::progress(&record.passed()?, &record.file());
+    }
+
+    if finished.iter().any(|job| !job.failures.is_empty()) {
+        return Ok(ExitCode::FAILURE);
+    }
+    ensure!(!finished.is_empty(), "no test ran: check --filter, or add --all");
+    if filter.is_none() {
+        require_tests_in_each(&groups, &finished)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The tests also run without Git, for example in a downloaded archive.
+fn open_record(cargo: &Cargo) -> Option<Record> {
+    let components = cargo.components();
+    let open = || -> Result<Record> {
+        let kubernetes = components.version(Component::Kubernetes)?;
+        Record::open(cargo.root(), &components.cache().root().join("test-results"), &kubernetes)
+    };
+    open().inspect_err(|error| eprintln!("note: the results are not recorded: {error:#}")).ok()
+}
+
+fn run_groups(
+    cargo: &Cargo,
+    groups: &[Group],
+    filter: Option<&str>,
+    record: Option<&Record>,
+) -> Result<Vec<Finished>> {
     let needed = needed_by(groups);
     // If Go is missing, say so before the long compilation.
     cargo.components().to_build(&needed)?;
     let binaries = downloads::during(cargo, &needed, || executables::build(cargo, groups))?;
     provide(cargo, groups)?;
 
+    let jobs = jobs(cargo, &binaries, groups, filter)?;
+    let planned: Vec<_> = jobs.iter().map(|job| job.group).collect();
     let logs = cargo.components().cache().root().join("test-output");
-    let is_alone = |job: &Job| job.group == Group::Exhaustive && ALONE.contains(&&*job.name);
-    let (alone, shared) = jobs(cargo, &binaries, selection)?.into_iter().partition(is_alone);
-    report::heading();
-    let mut finished = run_all(alone, 1, &logs)?;
-    finished.extend(run_all(shared, lanes(groups), &logs)?);
-    report::summary(&finished, groups);
+    let finished = Mutex::new(Vec::new());
 
-    if finished.iter().any(|job| !job.failures.is_empty()) {
-        return Ok(ExitCode::FAILURE);
-    }
-    ensure!(!finished.is_empty(), "no test ran: check --filter, or add --all");
-    if selection.filter.is_none() {
-        require_tests_in_each(groups, &finished)?;
-    }
-    Ok(ExitCode::SUCCESS)
+    // A group is recorded as soon as its last job ends, because the run may be stopped at any time.
+    let run_job = |job: Job| -> Result<()> {
+        let job = job.run(&logs)?;
+        let group = job.group;
+        report::row(&job);
+
+        let mut finished = finished.lock().map_err(|_| anyhow!("the test runner panicked"))?;
+        finished.push(job);
+        let of_group: Vec<_> = finished.iter().filter(|job| job.group == group).collect();
+        let is_complete = of_group.len() == planned.iter().filter(|other| **other == group).count();
+        match record {
+            Some(record) if is_complete => record.add(group, time_if_passed(&of_group)),
+            _ => Ok(()),
+        }
+    };
+
+    let is_alone = |job: &Job| {
+        matches!(job.group, Group::Exhaustive | Group::Soak) && ALONE.contains(&&*job.name)
+    };
+    let (alone, shared) = jobs.into_iter().partition(is_alone);
+    report::heading();
+    run_all(alone, 1, run_job)?;
+    run_all(shared, lanes(groups), run_job)?;
+    finished.into_inner().map_err(|_| anyhow!("the test runner panicked"))
 }
 
-fn jobs(cargo: &Cargo, binaries: &[TestBinary], selection: &Selection) -> Result<Vec<Job>> {
+/// The sum of the jobs' times, unless one of them has failed.
+fn time_if_passed(jobs: &[&Finished]) -> Option<Duration> {
+    jobs.iter().map(|job| job.failures.is_empty().then_some(job.time)).sum()
+}
+
+fn jobs(
+    cargo: &Cargo,
+    binaries: &[TestBinary],
+    groups: &[Group],
+    filter: Option<&str>,
+) -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
     for binary in binaries {
-        let groups = job::list(binary, selection.filter.as_deref().unwrap_or_default())?;
-        for (group, tests) in groups.iter().filter(|(group, _)| selection.groups().contains(group))
-        {
+        let listed = job::list(binary, filter.unwrap_or_default())?;
+        for (group, tests) in listed.iter().filter(|(group, _)| groups.contains(group)) {
             jobs.push(Job::tests(cargo, *group, binary, tests)?);
         }
     }
 
-    if selection.filter.is_none() {
-        if selection.groups().contains(&Group::Units) {
-            let command = examples::command(cargo)?;
-            jobs.push(Job::program(Group::Units, "documentation examples", command));
+    if filter.is_none() {
+        if groups.contains(&Group::Units) {
+            let mut examples = cargo.command();
+            examples.args(["test", "--workspace", "--locked", "--doc"]);
+            jobs.push(Job::program(Group::Units, "documentation examples", examples));
         }
-        if selection.groups().contains(&Group::Cross) {
+        if groups.contains(&Group::Cross) {
             jobs.extend(
                 cross::checks(cargo)?
                     .map(|(name, command)| Job::program(Group::Cross, name, command)),
             );
-        }
-        if selection.groups().contains(&Group::Exhaustive) {
-            // Use the debug profile, which is built anyway.
-            let mut fuzz = cargo.program("fuzz", Profile::Debug)?;
-            fuzz.args(["all", "--seconds", FUZZ_SECONDS, "--seed", "1"]);
-            jobs.push(Job::program(Group::Exhaustive, "fuzzing", fuzz));
         }
     }
 
@@ -152,19 +209,15 @@ fn lanes(groups: &[Group]) -> usize {
 }
 
 /// Takes jobs from the end, so that the short unit tests run beside the last long job.
-fn run_all(jobs: Vec<Job>, lanes: usize, logs: &Path) -> Result<Vec<Finished>> {
+fn run_all(jobs: Vec<Job>, lanes: usize, run_job: impl Fn(Job) -> Result<()> + Sync) -> Result<()> {
     let queue = Mutex::new(jobs);
-    let lane = || -> Result<Vec<_>> {
-        let jobs = std::iter::from_fn(|| queue.lock().ok()?.pop());
-        jobs.map(|job| job.run(logs).inspect(report::row)).collect()
-    };
+    let lane = || std::iter::from_fn(|| queue.lock().ok()?.pop()).try_for_each(&run_job);
 
     thread::scope(|scope| {
-        let mut finished = Vec::new();
         for lane in (0..lanes).map(|_| scope.spawn(lane)).collect::<Vec<_>>() {
-            finished.extend(lane.join().map_err(|_| anyhow!("the test runner panicked"))??);
+            lane.join().map_err(|_| anyhow!("the test runner panicked"))??;
         }
-        Ok(finished)
+        Ok(())
     })
 }
 
@@ -184,7 +237,7 @@ fn require_tests_in_each(groups: &[Group], finished: &[Finished]) -> Result<()> 
 
 #[cfg(test)]
 mod tests {
-    use std::{path::PathBuf, time::Duration};
+    use std::path::PathBuf;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! What a test run prints.
 
-use clap::ValueEnum as _;
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use super::{Group, job::Finished};
 
@@ -21,8 +21,8 @@ pub(super) fn row(job: &Finished) {
     );
 }
 
-/// The last lines: failures, the counts, and the groups that did not run.
-pub(super) fn summary(jobs: &[Finished], groups: &[Group]) {
+/// The failures and the counts.
+pub(super) fn summary(jobs: &[Finished]) {
     for job in jobs {
         for failure in &job.failures {
             println!(
@@ -38,10 +38,21 @@ pub(super) fn summary(jobs: &[Finished], groups: &[Group]) {
     let passed: usize = jobs.iter().map(|job| job.passed).sum();
     let failed: usize = jobs.iter().map(|job| job.failures.len()).sum();
     println!("\n{passed} passed, {failed} failed");
+}
 
-    let others = Group::value_variants().iter().filter(|group| !groups.contains(group));
-    let others: Vec<_> = others.map(|group| group.name()).collect();
-    if !others.is_empty() {
-        println!("left out: {}; to run them, add --group NAME or --all", others.join(", "));
+/// Which groups have passed on the present files, in this run or an earlier one, and which have not.
+pub(super) fn progress(passed: &BTreeMap<Group, Duration>, record: &Path) {
+    if !passed.is_empty() {
+        let groups = passed.iter().map(|(group, time)| format!("{} ({time:?})", group.name()));
+        println!("passed on these files: {}", groups.collect::<Vec<_>>().join(", "));
+        println!("  recorded in {}", record.display());
+    }
+
+    let missing = Group::all().into_iter().filter(|group| !passed.contains_key(group));
+    let missing: Vec<_> = missing.map(Group::name).collect();
+    if missing.is_empty() {
+        println!("no group is missing");
+    } else {
+        println!("missing: {}; `cargo xtask test --all` runs them", missing.join(", "));
     }
 }
