@@ -20,6 +20,7 @@ use serde_json::Value;
 const FIELD_COMMENTS: &str = include_str!("../../../tests/compatibility/helm/58a6917.json");
 const IMAGE_COMMENTS: &str = include_str!("../../../tests/compatibility/helm/2d0a3fd.json");
 const MARKED: &str = include_str!("../../../tests/compatibility/helm/528336a.json");
+const VERSION_0_3: &str = include_str!("../../../tests/compatibility/helm/2aa558d.json");
 const LENT: &str = include_str!("../../../tests/compatibility/helm/lent-image.json");
 
 const LEVEL: &str = r#".spec.template.spec.containers[name="app"].env[name="LEVEL"].value"#;
@@ -47,6 +48,7 @@ fn history(record: Record) -> History {
 #[case::field_comments(FIELD_COMMENTS, 1)]
 #[case::image_comments(IMAGE_COMMENTS, 2)]
 #[case::marked(MARKED, 2)]
+#[case::version_0_3(VERSION_0_3, 2)]
 fn a_record_still_tells_what_the_chart_rendered(
     #[case] sample: &str,
     #[case] comments: usize,
@@ -80,9 +82,11 @@ fn a_record_without_comments_tells_that_the_image_is_unchanged(
     assert_eq!(change, ChartChange::No);
 }
 
-#[test]
-fn no_field_of_an_upgrades_mark_is_lost() {
-    let deployment = object(MARKED, DEPLOYMENT);
+#[rstest]
+#[case::marked(MARKED)]
+#[case::version_0_3(VERSION_0_3)]
+fn no_field_of_an_upgrades_mark_is_lost(#[case] sample: &str) {
+    let deployment = object(sample, DEPLOYMENT);
     let stored = deployment["metadata"]["annotations"]["belay.dev/helm-upgrade"].as_str().unwrap();
     assert_eq!(UpgradeMark::parse(stored).unwrap().to_annotation(), stored);
 }

@@ -2,19 +2,25 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use belay_api::{Release, ReleaseTarget, Rollback, annotations::AnnotationKey};
+use belay_api::{
+    Release, ReleaseTarget, Rollback,
+    annotations::AnnotationKey,
+    target::{Gate, TargetStatus},
+};
 use belay_engine::{
     Timestamp,
     approval::Approved,
     block::Block,
     deploy::{Chosen, DeployRequest},
     digests::Digests,
+    group::{Group, Peer},
     history::Cause,
     hold::HoldRecord,
     hold_log::LoggedHold,
     judge::Comparison,
     migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
+    selection::{Pin, Versions},
 };
 use rstest::rstest;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -22,7 +28,7 @@ use serde_json::{Value, json};
 
 use crate::{
     act::applies,
-    case::{Case, DAY, HOUR, at},
+    case::{Case, DAY, HOUR, at, digest},
 };
 
 macro_rules! sample {
@@ -63,17 +69,22 @@ impl Sample {
         T::deserialize(object.unwrap()).unwrap()
     }
 
+    fn workload(&self, status: &TargetStatus) -> WorkloadFacts {
+        let workload = status.workload.as_ref().unwrap();
+        WorkloadFacts::from_object(&self.get(&workload.kind, &workload.name), "belay.dev/release")
+    }
+
     /// One of the sample's targets, as today's operator finds it after an upgrade.
     fn case(&self, name: &str) -> Case {
+        let target: ReleaseTarget = self.get("ReleaseTarget", name);
+        let status = target.status.unwrap();
+
         let mut case = Case::bare("any");
         case.now = self.saved.as_second();
-        *case.workload() =
-            WorkloadFacts::from_object(&self.get("Deployment", name), "belay.dev/release");
+        *case.workload() = self.workload(&status);
         *case.releases() = self.all("Release");
         *case.rollbacks() = self.all("Rollback");
 
-        let target: ReleaseTarget = self.get("ReleaseTarget", name);
-        let status = target.status.unwrap();
         let active: Release = self.get("Release", status.active.as_ref().unwrap());
         let sightings =
             target.metadata.annotations.unwrap_or_default().remove("belay.dev/sightings");
@@ -90,7 +101,60 @@ impl Sample {
         {
             *repository_id = active.status.unwrap().repository_id;
         }
+
+        // Without these images, a missing block or hold would go unnoticed.
+        let releases: Vec<Release> = self.all("Release");
+        let statuses = releases.iter().flat_map(|release| &release.status);
+        for image in statuses.flat_map(|status| &status.images) {
+            let name = image.asked.split('@').next().unwrap();
+            case.store(name, image.digest.as_deref().unwrap_or(&digest('a')));
+        }
         case
+    }
+
+    /// All of the sample's targets, as members of one group.
+    fn group(&self) -> Group {
+        let targets: Vec<ReleaseTarget> = self.all("ReleaseTarget");
+        let peers = targets.into_iter().map(|target| {
+            let mut releases: Vec<Arc<Release>> = self.all("Release");
+            releases.retain(|release| {
+                Some(&release.spec.config.target_name) == target.metadata.name.as_ref()
+            });
+            let workload = self.workload(target.status.as_ref().unwrap());
+            Arc::new(Peer::new(workload, target.status, releases, std::iter::empty()))
+        });
+        Group::new(peers.collect())
+    }
+}
+
+impl Case {
+    /// Adds an image to the registry, under its name with and without the digest.
+    fn store(&mut self, image: &str, digest: &str) {
+        let answer = ImageAnswer::Present {
+            digest: Some(digest.to_owned()),
+            missing_platforms: Vec::new(),
+            built: None,
+            details: None,
+        };
+        self.registry.insert(format!("{image}@{digest}"), answer.clone());
+        self.registry.insert(image.to_owned(), answer);
+    }
+
+    /// Adds a version to the repository of the workload's image, and returns that image.
+    fn store_version(&mut self, version: &str) -> String {
+        let live = self.live();
+        let (repository, _) = live.split('@').next().unwrap().rsplit_once(':').unwrap();
+        let image = format!("{repository}:{version}");
+        self.store(&image, &digest('e'));
+        image
+    }
+
+    fn move_tag(&mut self, image: &str, digest: &str) {
+        self.store(image, digest);
+        let (_, tag) = image.rsplit_once(':').unwrap();
+        let pin = Pin { digest: digest.to_owned(), since: at(self.now) };
+        let answer = SourceAnswer::from_tags(Versions::from_fixed_tag(tag, pin));
+        self.observed.source = Fact::known(answer, at(self.now));
     }
 }
 
@@ -108,6 +172,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::held(sample!("0824d14"))]
 #[case::comparison(sample!("528336a"))]
 #[case::deploy(sample!("5fa56b3"))]
+#[case::chosen(sample!("2aa558d"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -155,6 +220,9 @@ fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
 #[case::with_saved_status(sample!("6aa9ae0"), "undone")]
 #[case::with_a_saved_hold(sample!("0824d14"), "held")]
 #[case::with_a_comparison(sample!("528336a"), "held")]
+#[case::back_from_above_the_range(sample!("2aa558d"), "far")]
+#[case::chosen_between_blocks(sample!("2aa558d"), "between")]
+#[case::chosen_and_held(sample!("2aa558d"), "kept")]
 fn an_upgrade_keeps_history_blocks_and_holds(#[case] sample: Sample, #[case] name: &str) {
     let mut case = sample.case(name);
     let before = case.status().clone();
@@ -166,6 +234,68 @@ fn an_upgrade_keeps_history_blocks_and_holds(#[case] sample: Sample, #[case] nam
         (&now.active, &now.blocked, &now.hold, &now.conditions),
         (&before.active, &before.blocked, &before.hold, &before.conditions)
     );
+}
+
+#[rstest]
+#[case::failed(sample!("89f0632"), "failed")]
+#[case::undone(sample!("6aa9ae0"), "undone")]
+#[case::hotfix(sample!("2aa558d"), "till")]
+#[case::back_from_above_the_range(sample!("2aa558d"), "far")]
+#[case::chosen_between_blocks(sample!("2aa558d"), "between")]
+fn after_an_upgrade_only_the_next_release_is_deployed(#[case] sample: Sample, #[case] name: &str) {
+    let mut case = sample.case(name);
+    assert_eq!(applies(&case.work(HOUR)), []);
+
+    case.publish("v4.9.0");
+    let image = case.store_version("4.9.0");
+    case.work(HOUR);
+
+    assert_eq!(case.live(), image);
+}
+
+#[test]
+fn an_accepted_request_is_carried_out_after_an_upgrade() {
+    let mut case = sample!("2aa558d").case("waits");
+    let image = case.store_version("4.3.0");
+
+    case.work(HOUR);
+
+    assert_eq!(case.live(), image);
+}
+
+#[rstest]
+#[case("till", Gate::WaitingForGroup)]
+#[case("worker", Gate::WaitingForGroup)]
+#[case("statefulset.ledger", Gate::Blocked)]
+fn a_failed_migration_still_stops_the_whole_group(#[case] name: &str, #[case] gate: Gate) {
+    let sample = sample!("58a6917");
+    let mut case = sample.case(name);
+    case.neighbours().group = sample.group().into();
+    for tag in ["v4.2.0", "v4.3.0", "v4.4.0"] {
+        case.publish(tag);
+    }
+    case.store_version("4.4.0");
+
+    assert_eq!(applies(&case.work(DAY)), []);
+
+    let next = &case.status().candidates[0];
+    assert_eq!((next.tag.as_str(), next.known_gate()), ("v4.4.0", Some(gate)));
+}
+
+#[test]
+fn a_blocked_digest_stays_blocked_and_the_next_one_is_deployed() {
+    let image = "registry.example/kiosk/till:edge";
+    let mut case = sample!("2d0a3fd").case("till");
+    let blocked = case.registry.keys().find(|name| name.contains("@sha256:179a44625f5f"));
+    let blocked = blocked.unwrap().rsplit('@').next().unwrap().to_owned();
+
+    case.move_tag(image, &blocked);
+    assert_eq!(applies(&case.work(HOUR)), []);
+    assert_eq!(case.status().candidates[0].known_gate(), Some(Gate::Blocked));
+
+    case.move_tag(image, &digest('e'));
+    case.work(HOUR);
+    assert_eq!(case.live(), format!("{image}@{}", digest('e')));
 }
 
 #[test]
@@ -211,19 +341,13 @@ fn a_chosen_version_stays_held_and_its_request_is_not_repeated() {
 fn a_tag_keeps_the_age_that_it_has_reached() {
     let digest = "sha256:a55ce7b3e87a59bcb20dccf3514415b8f00eb904473cfc77cf4936141d06926e";
     let image = "registry.example/kiosk/aged:4.3.0";
-    let pinned = format!("{image}@{digest}");
-    let answer = ImageAnswer::Present {
-        digest: Some(digest.to_owned()),
-        missing_platforms: Vec::new(),
-        built: None,
-        details: None,
-    };
     let mut case = sample!("ee0b590").case("aged");
-    case.registry = [(image.to_owned(), answer.clone()), (pinned.clone(), answer)].into();
+    case.registry.clear();
+    case.store(image, digest);
 
     // The workload's `min-age` is 30 days.
     case.wait(30 * DAY);
     case.list_for(HOUR);
 
-    assert_eq!(case.live(), pinned);
+    assert_eq!(case.live(), format!("{image}@{digest}"));
 }

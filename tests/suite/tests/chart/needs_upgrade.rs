@@ -21,7 +21,7 @@ use crate::{
     hosted::{Scope, give_token, values},
 };
 
-const LAST_RELEASE: &str = "528336ae2d50f502d73dc28f72e7d81b9027a585";
+const LAST_RELEASE: &str = "2aa558d5186b61a08461490105b1fc4b3b445f01";
 
 /// Builds that commit's operator in the cache, and returns the folder of its sources.
 async fn build_last_release() -> Result<PathBuf> {
@@ -39,10 +39,8 @@ async fn build_last_release() -> Result<PathBuf> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(&folder).env("CARGO_INCREMENTAL", "0");
     cargo.args(["build", "--locked", "--workspace", "--bin=belay-operator", "--target-dir=target"]);
-    // That commit optimises these crates, which takes minutes.
-    for package in ["belay-api", "belay-workload", "belay-engine"] {
-        cargo.arg(format!("--config=profile.dev.package.{package}.opt-level=0"));
-    }
+    // That commit optimises this crate, which takes longer than it saves here.
+    cargo.arg("--config=profile.dev.package.belay-workload.opt-level=0");
     stdout(&mut cargo).await?;
     Ok(folder)
 }

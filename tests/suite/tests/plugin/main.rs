@@ -16,6 +16,7 @@ mod habits;
 mod helms;
 mod history;
 mod hold;
+mod json_keys;
 mod kinds;
 mod leave;
 mod list;

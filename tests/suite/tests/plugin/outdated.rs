@@ -173,6 +173,13 @@ impl Laptop {
     }
 }
 
+/// The JSON report on one outdated workload.
+pub(crate) async fn json_report() -> Result<Value> {
+    let laptop = Laptop::start(Registries::default()).await?;
+    laptop.deploy("web", "hub.example/acme/web 1.0.0 1.1.0").await?;
+    laptop.cli(&["outdated", "-o", "json"], None)?.run().await.json()
+}
+
 #[tokio::test]
 async fn fifty_images_can_be_read_at_a_glance_through_a_proxy_and_a_rate_limit() -> Result<()> {
     let limited = Registries { refuses_one_of: Some(25), ..Registries::default() };

@@ -55,6 +55,13 @@ impl Names {
         let values = fs::read_to_string(path("charts/belay/values.yaml")).unwrap();
         names.add_values("", &serde_yaml::from_str(&values).unwrap());
 
+        let report = fs::read_to_string(path("docs/reference/belay-report.schema.json")).unwrap();
+        let report: Value = serde_json::from_str(&report).unwrap();
+        names.add_report_keys("Report", &report);
+        for (part, schema) in report["$defs"].as_object().unwrap() {
+            names.add_report_keys(part, schema);
+        }
+
         for crd in crd::all(&AnnotationPrefix::default()) {
             for version in crd.spec.versions {
                 let kind = format!("{} {}", crd.spec.names.kind, version.name);
@@ -111,6 +118,12 @@ impl Names {
             let path = format!("{parent}.{key}");
             self.add_values(&path, value);
             self.add("values of the chart", path);
+        }
+    }
+
+    fn add_report_keys(&mut self, part: &str, schema: &Value) {
+        for (key, _) in schema["properties"].as_object().into_iter().flatten() {
+            self.add("keys of belay --report json", format!("{part}.{key}"));
         }
     }
 
