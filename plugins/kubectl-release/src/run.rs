@@ -8,10 +8,11 @@ use clap::{
 };
 
 use crate::{
-    cli::{Cli, Verb, command_with_help},
+    cli::{Cli, Verb, command_with_help, duration},
     error::{Error, Verbosity},
     exit::Exit,
     out::Console,
+    print::Line,
     session::Session,
     verbs,
 };
@@ -71,7 +72,7 @@ async fn parse_and_run(arguments: Vec<OsString>, out: &mut Console) -> Exit {
         .and_then(|matches| Cli::from_arg_matches(&matches));
     let mut cli = match parsed {
         Ok(cli) => cli,
-        Err(error) => return print_usage(&error, out),
+        Err(error) => return print_usage(&error, &arguments, out),
     };
 
     let verbosity = cli.global.verbosity();
@@ -142,16 +143,15 @@ fn apply_no_headers(verb: &mut Verb) {
 }
 
 /// Prints clap's message. Requested help goes to standard output and counts as success.
-fn print_usage(error: &clap::Error, out: &mut Console) -> Exit {
+fn print_usage(error: &clap::Error, arguments: &[OsString], out: &mut Console) -> Exit {
     let is_requested = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-    let mut text = error.render().to_string();
-    // `kubectl rollout` has a verb `pause`, but in Belay that word means pausing KEDA.
-    if error.get(ContextKind::InvalidSubcommand).is_some_and(|verb| verb.to_string() == "pause") {
-        text.push_str("hint: the verb that stops updates is `hold`\n");
-    }
+    let text = error.render().to_string();
 
-    let written =
-        if is_requested { out.write_raw(&text) } else { out.print_notes(text.trim_end().lines()) };
+    let written = if is_requested {
+        out.print_lines(text.lines().map(help_line))
+    } else {
+        out.print_notes(text.trim_end().lines().chain(usage_hint(error, arguments)))
+    };
     match written.and_then(|()| out.flush()) {
         Ok(()) if is_requested => Exit::Done,
         Ok(()) => Exit::Usage,
@@ -159,8 +159,62 @@ fn print_usage(error: &clap::Error, out: &mut Console) -> Exit {
     }
 }
 
+/// Makes a line of the help wrap below its last column.
+fn help_line(text: &str) -> Line {
+    let last_column = text.trim_end().rfind("  ").map_or(0, |gap| gap + 2);
+    Line::from(text).with_hanging_indent(last_column)
+}
+
+/// Helps with a mistake that comes from the habits of kubectl or Helm.
+fn usage_hint(error: &clap::Error, arguments: &[OsString]) -> Option<&'static str> {
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    // `kubectl rollout` has a verb `pause`, but in Belay that word means pausing KEDA.
+    if context(ContextKind::InvalidSubcommand) == "pause" {
+        return Some("hint: the verb that stops updates is `hold`");
+    }
+
+    let can_wait = arguments.iter().any(|word| word == "deploy" || word == "rollback");
+    let unexpected = context(ContextKind::InvalidArg);
+    let is_time_limit = unexpected == "--timeout" || duration::parse(&unexpected).is_ok();
+    (can_wait && is_time_limit).then_some("hint: to limit the wait, write --wait=5m")
+}
+
 fn report_error(error: &Error, verbosity: Verbosity, out: &mut Console) -> Exit {
     // If standard error is closed, there is nowhere to report to.
     let _ = out.print_notes(error.lines(verbosity));
     error.exit()
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+    use crate::print::Style;
+
+    #[rstest]
+    #[case("pause web", Some("`hold`"))]
+    #[case("deploy web 1.1.0 --wait 5m", Some("--wait=5m"))]
+    #[case("deploy web 1.1.0 --wait --timeout 5m", Some("--wait=5m"))]
+    #[case("rollback web --timeout=5m", Some("--wait=5m"))]
+    #[case("deploy web 1.1.0 1.2.0", None)]
+    #[case("why web --timeout 5m", None)]
+    fn a_habit_from_another_tool_gets_a_hint(#[case] typed: &str, #[case] expected: Option<&str>) {
+        let words = std::iter::once("kubectl-release").chain(typed.split(' '));
+        let arguments: Vec<_> = words.map(OsString::from).collect();
+        let error = Cli::command().try_get_matches_from(&arguments).unwrap_err();
+
+        let hint = usage_hint(&error, &arguments);
+
+        assert_eq!(hint.and_then(|hint| hint.rsplit(' ').next()), expected);
+    }
+
+    #[test]
+    fn the_help_wraps_between_words_and_keeps_its_columns() {
+        let style = Style::default();
+        let lines = help_line("  -y, --yes  Skip the confirmation").wrapped(style, 30);
+
+        let lines: Vec<_> = lines.iter().map(|line| line.plain_text(style)).collect();
+        assert_eq!(lines, ["  -y, --yes  Skip the", "             confirmation"]);
+    }
 }

@@ -27,6 +27,7 @@ use super::{
     obstacle::{note_message, selected_candidate},
     pause,
     plan::followed_containers,
+    serving::serving_instead,
 };
 use crate::{print::Icon, read::Snapshot};
 
@@ -96,7 +97,10 @@ impl ChainInputs<'_> {
             current.and_then(|current| current.tag.as_deref().or(current.image.as_deref()));
         let running = running.unwrap_or("an unknown image");
         let active = self.snapshot.active_release();
-        let verb = if has_never_started(active) { "is set to" } else { "runs" };
+        let state = &self.diagnosis.state;
+        let instead = serving_instead(self.snapshot, self.prefix).filter(|_| state.is_unsettled());
+        let verb =
+            if has_never_started(active) || instead.is_some() { "is set to" } else { "runs" };
         let Some(cause) = &self.diagnosis.cause else {
             if self.is_manual() {
                 return format!(
@@ -114,11 +118,10 @@ impl ChainInputs<'_> {
             return format!("{target} is only observed; Belay would start {update}.");
         }
 
-        let state = &self.diagnosis.state;
         let active_tag = active.map(tag);
-        match self.wanted_version() {
+        let title = match self.wanted_version() {
             Some(wanted) if cause.severity == Severity::Busy => {
-                format!("{target} is moving to {wanted}.")
+                return format!("{target} is moving to {wanted}.");
             }
             Some(wanted) if !is_same_tag(wanted, running) && self.was_rolled_back(wanted) => {
                 format!("{target} {verb} {running}; it went back from {wanted}.")
@@ -131,6 +134,12 @@ impl ChainInputs<'_> {
                 let duration = self.duration_suffix(state.since);
                 format!("{target} {verb} {running} and is {}{duration}.", state.reason_text)
             }
+        };
+
+        match instead.as_deref() {
+            None => title,
+            Some([]) => format!("{title} No pod is ready."),
+            Some(serving) => format!("{title} Only pods of {} are ready.", serving.join(" and ")),
         }
     }
 
@@ -393,8 +402,8 @@ fn why_ruled_out(candidate: &CandidateStatus) -> Option<String> {
         (Gate::Draft, _) => format!("{tag} is a draft"),
         (Gate::Prerelease, _) => format!("{tag} is a prerelease"),
         (Gate::Range, _) => format!("{tag} is outside the range"),
-        (_, Some(message)) => format!("{tag} is passed over: {message}"),
-        (_, None) => format!("{tag} is passed over"),
+        (_, Some(message)) => format!("{tag} is skipped: {message}"),
+        (_, None) => format!("{tag} is skipped"),
     })
 }
 

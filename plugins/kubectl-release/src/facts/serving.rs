@@ -44,6 +44,13 @@ pub fn serving_versions(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Optio
     Some(by_version.into_keys().collect())
 }
 
+/// Returns the versions that serve, if the workload's own version has no ready pod.
+pub fn serving_instead(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Vec<String>> {
+    let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
+    let version = live.followed(&snapshot.status()?.containers, prefix).first()?.version();
+    serving_versions(snapshot, prefix).filter(|serving| !serving.contains(&version))
+}
+
 fn serves(pod: &Pod) -> bool {
     let facts = pod_facts(pod);
     facts.ready && !facts.deleting && !PodLine::from_pod(pod).has_problem()

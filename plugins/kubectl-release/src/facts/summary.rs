@@ -4,7 +4,7 @@ use belay_api::{
     NamedValue,
     conditions::{TargetCondition, find},
     reasons::{PassiveReason, TargetReadyReason},
-    target::{ProgressingReason, StalledReason, TargetStatus},
+    target::{ProgressingReason, StalledReason, TargetStatus, UpdateStep},
     values::parse,
 };
 use jiff::Timestamp;
@@ -130,6 +130,14 @@ impl TargetSummary {
     pub fn is_final(&self) -> bool {
         let is_held = self.reason == Some(TargetReadyReason::Held);
         self.is_ready() || self.is_bad() || (is_held && self.progressing.is_none())
+    }
+
+    /// Whether the version in the workload may not be the one that serves.
+    pub fn is_unsettled(&self) -> bool {
+        let stall = self.stalled.as_ref().and_then(|stalled| stalled.reason);
+        self.progressing.is_some()
+            || self.reason == Some(TargetReadyReason::Failed)
+            || stall.is_some_and(|stall| stall.step() >= UpdateStep::Rollout)
     }
 
     /// The condition `Progressing`, while a migration is under way.

@@ -148,7 +148,9 @@ impl Table {
     }
 
     pub fn print(&self, out: &mut Console) -> io::Result<()> {
-        out.print_lines(self.lines(out.style))
+        // A terminal would break a row that is too long in the middle of a word.
+        let lines = self.lines(out.style);
+        out.print_lines(lines.into_iter().map(|line| line.with_hanging_indent(2 * GAP)))
     }
 }
 

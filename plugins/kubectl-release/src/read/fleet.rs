@@ -14,6 +14,7 @@ use super::{
     lease::Operators,
     namespaced_name::NamespacedName,
     object::Object,
+    snapshot::SnapshotParts,
 };
 use crate::{
     Cluster,
@@ -22,6 +23,7 @@ use crate::{
         helm::{DeclaredImage, HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
         history::is_active,
         live::LiveWorkload,
+        serving::serving_versions,
         summary::TargetSummary,
     },
 };
@@ -33,6 +35,9 @@ const MAX_SINGLE_GETS: usize = 8;
 /// How many Helm releases are read at once.
 const CONCURRENT_RELEASES: usize = 8;
 
+/// For how many targets a list reads the pods. A release of a whole fleet must not slow it down.
+const MAX_POD_READS: usize = 20;
+
 /// A target in a list.
 #[derive(Debug, Clone)]
 pub struct ListedTarget {
@@ -41,6 +46,8 @@ pub struct ListedTarget {
     pub live: Fact<Option<LiveWorkload>>,
     /// The image in the workload's chart. It is set at [`Depth::Chart`], if Helm installed it.
     pub declared_image: Option<DeclaredImage>,
+    /// The versions that have a ready pod, if [`Cluster::read_serving`] has read them.
+    pub serving: Option<Vec<String>>,
 }
 
 impl ListedTarget {
@@ -122,6 +129,7 @@ impl Cluster {
                         target,
                         live: Fact::default(),
                         declared_image: None,
+                        serving: None,
                     });
                 }
                 Err(error) => {
@@ -137,6 +145,23 @@ impl Cluster {
             self.read_charts(&mut fleet.targets, prefix).await;
         }
         Ok(fleet)
+    }
+
+    /// Reads which versions serve, for the targets whose workload may name another one.
+    pub async fn read_serving(&self, fleet: &mut Fleet, prefix: Option<&AnnotationPrefix>) {
+        let parts = SnapshotParts { replica_sets: true, pods: true, ..SnapshotParts::default() };
+        let mut reads = Vec::new();
+        for listed in &mut fleet.targets {
+            let is_unsettled = TargetSummary::from_status(listed.status()).is_unsettled();
+            if is_unsettled && reads.len() < MAX_POD_READS {
+                reads.push(async move {
+                    let target = NamespacedName::from_object(&listed.target.value);
+                    let snapshot = self.read_snapshot(&target.namespace, &target.name, parts).await;
+                    listed.serving = serving_versions(&snapshot, &snapshot.prefix(prefix));
+                });
+            }
+        }
+        join_all(reads).await;
     }
 
     /// Reads the Leases of a fleet's operators, and returns the notes about what has changed.

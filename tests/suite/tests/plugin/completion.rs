@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use anyhow::{Result, ensure};
 use belay_components::Binary;
 use belay_testkit::wait;
+use serde_json::json;
 
 use crate::{
     run::{Shell, program},
@@ -16,7 +17,11 @@ use crate::{
 async fn the_shim_offers_what_fits() -> Result<()> {
     let scene = Scene::new("offers").await?;
     healthy(&scene).await?;
-    let rows: [(&[&str], &str); 12] = [
+    let status = json!({ "status": { "candidates": [{ "tag": "v1.9.3" }] } });
+    scene.patch_target("web", json!({}), status).await?;
+    let rows: [(&[&str], &str); 14] = [
+        (&["rollback", "web", "--to", "1.9"], "1.9.1\t"),
+        (&["deploy", "web", ""], "v1.9.3"),
         (&["st"], "status\t"),
         (&["status", "w"], "web\tghcr.io/acme/web:1.9.2"),
         (&["--color", "never", "rollback", ""], "web\t"),
@@ -34,6 +39,9 @@ async fn the_shim_offers_what_fits() -> Result<()> {
         let answer = offers(&scene.shell()?, &[&["__complete"], words].concat(), expected).await?;
         ensure!(answer.ends_with(":4\n"), "{words:?}: {answer}");
     }
+
+    let files = scene.shell()?.run_words(&["__complete", "values", "web", "-f", ""]).await?;
+    assert_eq!(files.answer()?, ":0\n");
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use belay_api::{
 
 use super::{
     AnnotationProblem, Hold, OWN_ANNOTATIONS, Source, TargetSettings, Windows, managers,
-    nearest::nearest_gate,
+    nearest::{nearest_annotation, nearest_gate},
 };
 use crate::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
@@ -26,7 +26,7 @@ use crate::{
 /// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(600);
 const MAX_REPORTED_UNKNOWN_NAMES: usize = 10;
-const MAX_REPORTED_MISSPELT_GATES: usize = 3;
+const MAX_REPORTED_MISSPELLINGS: usize = 3;
 const EXPECTED_DURATION: &str = "expected a duration such as 90s, 30m or 1h30m";
 
 /// The parts of a workload that its annotations refer to.
@@ -60,7 +60,7 @@ pub enum ParsedAnnotations {
         unknown: Vec<String>,
     },
     /// The workload has `repo`, but some annotations are invalid. The list is never empty, and has
-    /// the same order as the reference of annotations.
+    /// the same order as the reference of annotations. Misspelt names come last.
     Problems(Vec<AnnotationProblem>),
 }
 
@@ -102,7 +102,11 @@ pub fn parse_annotations(
                 reader.unknown_names().take(MAX_REPORTED_UNKNOWN_NAMES).map(excerpt).collect();
             ParsedAnnotations::Followed { settings: Box::new(settings), unknown }
         }
-        _ => ParsedAnnotations::Problems(reader.problems),
+        _ => {
+            // A misspelt name may be the cause, for example of a missing `range`.
+            let misspelt = reader.misspelt(nearest_annotation);
+            ParsedAnnotations::Problems([reader.problems, misspelt].concat())
+        }
     }
 }
 
@@ -514,18 +518,21 @@ impl<'a> AnnotationReader<'a> {
         let window = self.parse(AnnotationKey::Window, str::parse::<Windows>);
 
         let mut problems = self.problems.split_off(earlier_problem_count);
-        let misspelt = self.unknown_names().filter_map(|name| self.misspelt_gate(name));
-        problems.extend(misspelt.take(MAX_REPORTED_MISSPELT_GATES));
+        // Other unknown annotations only cause a note, but ignoring a misspelt gate would deploy a
+        // version that was meant to wait.
+        problems.extend(self.misspelt(nearest_gate));
 
         GateSettings { approval, window, problems }
     }
 
-    /// Returns a problem if an unknown name resembles a gate. Other unknown annotations only cause
-    /// a note, but ignoring a misspelt gate would deploy a version that was meant to wait.
-    fn misspelt_gate(&self, name: &str) -> Option<AnnotationProblem> {
-        let meant = self.prefix.key(nearest_gate(name)?);
-        let key = format!("{}/{}", self.prefix, excerpt(name));
-        Some(AnnotationProblem::new(key, None, format!("it is unknown; is {meant} meant?")))
+    /// Returns a problem for each unknown name for which `nearest` finds a known one.
+    fn misspelt(&self, nearest: fn(&str) -> Option<AnnotationKey>) -> Vec<AnnotationProblem> {
+        let problems = self.unknown_names().filter_map(|name| {
+            let meant = self.prefix.key(nearest(name)?);
+            let key = format!("{}/{}", self.prefix, excerpt(name));
+            Some(AnnotationProblem::new(key, None, format!("it is unknown; is {meant} meant?")))
+        });
+        problems.take(MAX_REPORTED_MISSPELLINGS).collect()
     }
 }
 

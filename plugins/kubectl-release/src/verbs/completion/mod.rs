@@ -2,8 +2,8 @@
 //!
 //! To complete a plugin's arguments, kubectl runs the program `kubectl_complete-release`. That is a
 //! small script, the shim, which runs `__complete`. The answer has one candidate per line,
-//! optionally with a tab and a description, and ends with a line that tells kubectl not to offer
-//! file names. After an error or a timeout, it has no candidates and no message.
+//! optionally with a tab and a description, and ends with a line that tells kubectl whether to
+//! offer file names. After an error or a timeout, it has no candidates and no message.
 
 pub mod args;
 mod names;
@@ -28,6 +28,9 @@ const CANDIDATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Tells Cobra, kubectl's library for command lines, not to fall back to file names.
 const NO_FILE_NAMES_DIRECTIVE: &str = ":4\n";
+
+/// Leaves the completion to the shell, which offers file names.
+const FILE_NAMES_DIRECTIVE: &str = ":0\n";
 
 const SHIM: &str = "\
 #!/bin/sh
@@ -66,6 +69,13 @@ pub(crate) async fn complete(
     args: &CompleteArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
+    if let [.., flag, _] = &args.words[..]
+        && names::takes_path(&flag.to_string_lossy())
+    {
+        session.out.write_raw(FILE_NAMES_DIRECTIVE)?;
+        return Ok(Exit::Done);
+    }
+
     let candidates =
         tokio::time::timeout(CANDIDATE_TIMEOUT, find_candidates(&args.words, session)).await;
     for Completion { value, description } in candidates.unwrap_or_default() {

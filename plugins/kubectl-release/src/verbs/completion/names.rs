@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::{Arg, CommandFactory as _};
+use belay_api::target::Gate;
+use clap::{Arg, CommandFactory as _, ValueHint};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::ListParams};
 
@@ -22,10 +23,12 @@ pub(super) enum NameKind {
     Kubeconfig(KubeconfigEntry),
     Namespace,
     Target,
-    /// A Release of this target.
+    /// A Release of this target, by its tag or its name.
     Release(String),
     /// A tag of this target.
     Tag(String),
+    /// A newer version of this target that the operator has seen.
+    Candidate(String),
     /// A field manager of this target's workload.
     Manager(String),
 }
@@ -111,6 +114,7 @@ fn kind_after_positional(words: &[String]) -> Option<NameKind> {
             [],
         ) => Some(NameKind::Target),
         ("hold", [target]) => Some(NameKind::Tag(target.clone())),
+        ("deploy" | "approve" | "reject", [target]) => Some(NameKind::Candidate(target.clone())),
         _ => None,
     }
 }
@@ -126,6 +130,11 @@ fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
         "--expect" => target.map(NameKind::Manager),
         _ => None,
     }
+}
+
+/// Whether the word that follows this one is a path.
+pub(super) fn takes_path(flag: &str) -> bool {
+    Flags::collect().0.get(flag).is_some_and(|arg| arg.get_value_hint() == ValueHint::AnyPath)
 }
 
 /// Returns the words that are neither flags nor their values.
@@ -171,8 +180,11 @@ pub(super) async fn list(kind: &NameKind, cluster: &Cluster) -> Vec<Completion> 
         NameKind::Kubeconfig(_) => Vec::new(),
         NameKind::Namespace => list_namespaces(cluster).await,
         NameKind::Target => list_targets(cluster).await,
-        NameKind::Release(target) => list_releases(cluster, target, |entry| entry.name).await,
-        NameKind::Tag(target) => list_releases(cluster, target, |entry| entry.tag).await,
+        NameKind::Release(target) => {
+            list_releases(cluster, target, |entry| vec![entry.tag, entry.name]).await
+        }
+        NameKind::Tag(target) => list_releases(cluster, target, |entry| vec![entry.tag]).await,
+        NameKind::Candidate(target) => list_candidates(cluster, target).await,
         NameKind::Manager(target) => list_managers(cluster, target).await,
     }
 }
@@ -203,11 +215,11 @@ async fn list_targets(cluster: &Cluster) -> Vec<Completion> {
     candidates
 }
 
-/// Lists a target's Releases. `word_for` chooses the word that stands for each.
+/// Lists a target's Releases. `words_for` chooses the words that stand for each.
 async fn list_releases(
     cluster: &Cluster,
     target: &str,
-    word_for: fn(history::HistoryEntry) -> String,
+    words_for: fn(history::HistoryEntry) -> Vec<String>,
 ) -> Vec<Completion> {
     let parts = SnapshotParts { releases: true, ..SnapshotParts::default() };
     let snapshot = cluster.read_snapshot(&cluster.namespace, target, parts).await;
@@ -216,9 +228,24 @@ async fn list_releases(
     let mut candidates = Vec::new();
     for entry in history::entries(&releases, &[]) {
         let description = Some(format!("{}, {}", entry.image, entry.status));
-        candidates.push(Completion { value: word_for(entry), description });
+        for value in words_for(entry) {
+            candidates.push(Completion { value, description: description.clone() });
+        }
     }
     candidates
+}
+
+async fn list_candidates(cluster: &Cluster, target: &str) -> Vec<Completion> {
+    let snapshot =
+        cluster.read_snapshot(&cluster.namespace, target, SnapshotParts::default()).await;
+    let candidates = snapshot.status().into_iter().flat_map(|status| &status.candidates);
+    candidates
+        .filter(|candidate| candidate.known_gate() != Some(Gate::Lower))
+        .map(|candidate| Completion {
+            value: candidate.tag.clone(),
+            description: candidate.message.clone(),
+        })
+        .collect()
 }
 
 async fn list_managers(cluster: &Cluster, target: &str) -> Vec<Completion> {
@@ -251,6 +278,7 @@ mod tests {
     #[case("rollback web --to", "web-", Some((NameKind::Release("web".to_owned()), "web-", "")))]
     #[case("rollback web", "--to=w", Some((NameKind::Release("web".to_owned()), "w", "--to=")))]
     #[case("hold web", "1", Some((NameKind::Tag("web".to_owned()), "1", "")))]
+    #[case("deploy web", "1", Some((NameKind::Candidate("web".to_owned()), "1", "")))]
     #[case("status -n", "sh", Some((NameKind::Namespace, "sh", "")))]
     #[case(
         "status",

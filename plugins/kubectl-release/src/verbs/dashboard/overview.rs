@@ -1,14 +1,7 @@
 //! The list of all targets, in sections by how much they need a person.
 
-use std::collections::BTreeMap;
-
 use askama::Template;
-use belay_api::{
-    Release,
-    reasons::TargetReadyReason,
-    target::{Gate, UpdateStep},
-};
-use futures::future::join_all;
+use belay_api::{Release, reasons::TargetReadyReason, target::Gate};
 use kube::ResourceExt as _;
 
 use super::{
@@ -20,12 +13,13 @@ use super::{
 use crate::{
     Error,
     facts::{
-        history::HistoryEntry, obstacle::is_block, serving::serving_versions,
+        history::HistoryEntry,
+        obstacle::{StuckRelease, is_block},
         summary::TargetSummary,
     },
     print::Icon,
     read::{
-        Fact, NamespacedName, SnapshotParts,
+        Fact,
         fleet::{Depth, Fleet, ListedTarget},
         lease::Outage,
     },
@@ -35,16 +29,11 @@ use crate::{
     },
 };
 
-/// For how many targets the list reads the pods. A release of a whole fleet must not slow it down.
-const MAX_POD_READS: usize = 20;
-
 /// What the list is made from.
 pub(super) struct OverviewData {
     pub(super) fleet: Fleet,
     /// The active Release of each target that a pipeline deploys.
     pipelines: Fact<Vec<Release>>,
-    /// The versions that serve, for the targets whose workload may name another one.
-    serving: BTreeMap<NamespacedName, Vec<String>>,
     has_all_namespaces: bool,
 }
 
@@ -70,41 +59,9 @@ impl OverviewData {
         fleet.targets.append(&mut with_workload);
 
         cluster.check_operators(&mut fleet).await;
-        let serving = read_serving(dashboard, &fleet).await;
-        Ok(Self {
-            fleet,
-            serving,
-            pipelines: pipelines.into(),
-            has_all_namespaces: scope.is_none(),
-        })
+        cluster.read_serving(&mut fleet, prefix).await;
+        Ok(Self { fleet, pipelines: pipelines.into(), has_all_namespaces: scope.is_none() })
     }
-}
-
-/// Whether the version in the workload may not be the one that serves.
-fn is_unsettled(summary: &TargetSummary) -> bool {
-    let stall = summary.stalled.as_ref().and_then(|stalled| stalled.reason);
-    summary.progressing.is_some()
-        || summary.reason == Some(TargetReadyReason::Failed)
-        || stall.is_some_and(|stall| stall.step() >= UpdateStep::Rollout)
-}
-
-async fn read_serving(
-    dashboard: &Dashboard,
-    fleet: &Fleet,
-) -> BTreeMap<NamespacedName, Vec<String>> {
-    let unsettled = fleet.targets.iter().filter(|listed| is_unsettled(&fleet.summary(listed)));
-    let names = unsettled
-        .take(MAX_POD_READS)
-        .map(|listed| NamespacedName::from_object(&listed.target.value));
-
-    let parts = SnapshotParts { replica_sets: true, pods: true, ..SnapshotParts::default() };
-    let reads = names.collect::<Vec<_>>().into_iter().map(|target| async move {
-        let snapshot =
-            dashboard.cluster.read_snapshot(&target.namespace, &target.name, parts).await;
-        let prefix = snapshot.prefix(dashboard.global.annotation_prefix.as_ref());
-        Some((target, serving_versions(&snapshot, &prefix)?))
-    });
-    join_all(reads).await.into_iter().flatten().collect()
 }
 
 /// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
@@ -233,17 +190,24 @@ impl TargetRow {
         let actionable =
             newer.iter().find(|version| needs_person(version.gate) && !is_block(version.gate));
 
+        // The team has chosen the range, so a version outside it does not wait for anything.
+        let is_outside_range = !newer.is_empty()
+            && newer.iter().all(|version| version.gate == Gate::Range)
+            && status.and_then(StuckRelease::from_status).is_none();
+        let is_behind = backlog::is_behind(listed, &summary, options) && !is_outside_range;
+
         let urgency = if problem.is_some() || actionable.is_some() {
             Urgency::NeedsPerson
         } else if summary.progressing.is_some() {
             Urgency::InProgress
-        } else if !summary.is_ready() || backlog::is_behind(listed, &summary, options) {
+        } else if !summary.is_ready() || is_behind {
             Urgency::Waiting
         } else {
             Urgency::UpToDate
         };
 
-        let waiting = backlog::waiting_version(listed, &summary, options);
+        let waiting =
+            backlog::waiting_version(listed, &summary, options).filter(|_| !is_outside_range);
         // The message of `RolledBack` says only what runs. The blocked version says why.
         let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
         let message = match (problem, actionable.or(waiting.as_ref())) {
@@ -268,9 +232,9 @@ impl TargetRow {
         };
 
         let current = status.and_then(|status| status.current.clone()).unwrap_or_default();
-        let version = match data.serving.get(&NamespacedName::from_object(target)) {
+        let version = match &listed.serving {
             Some(serving) => words::list_versions(serving),
-            None if is_unsettled(&summary)
+            None if summary.is_unsettled()
                 && status.is_some_and(|status| status.wanted.is_some()) =>
             {
                 String::new()
@@ -350,10 +314,12 @@ mod tests {
             gate.iter().map(|gate| json!({ "tag": "v2", "gate": gate })).collect();
         let target = json!({
             "metadata": { "namespace": "shop", "name": "cart" },
-            "status": { "conditions": conditions, "candidates": candidates },
+            "status": {
+                "conditions": conditions, "candidates": candidates, "current": { "tag": "v1" },
+            },
         });
         let target = Object { value: serde_json::from_value(target).unwrap(), raw: Value::Null };
-        ListedTarget { target, live: Fact::default(), declared_image: None }
+        ListedTarget { target, live: Fact::default(), declared_image: None, serving: None }
     }
 
     #[rstest]
@@ -367,6 +333,8 @@ mod tests {
     #[case("Ready", Some("Window"), Urgency::Waiting)]
     #[case("Ready", Some("Blocked"), Urgency::Waiting)]
     #[case("Ready", Some("Lower"), Urgency::UpToDate)]
+    #[case("Ready", Some("Range"), Urgency::UpToDate)]
+    #[case("Held", Some("Range"), Urgency::Waiting)]
     fn state_and_gate_decide_the_section_of_a_target(
         #[case] state: &str,
         #[case] gate: Option<&str>,
@@ -375,12 +343,14 @@ mod tests {
         let data = OverviewData {
             fleet: Fleet::default(),
             pipelines: Fact::Known(Vec::new()),
-            serving: BTreeMap::new(),
             has_all_namespaces: false,
         };
 
         let row = TargetRow::new(&data, &member(state, gate), &options());
 
         assert_eq!(row.urgency, expected);
+        if gate == Some("Range") {
+            assert!(!row.message.contains("v2") && row.next.is_none(), "{}", row.message);
+        }
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn plan(
 
     let choices = || forecasts.iter().map(|forecast| &forecast.choice);
     lines.extend(choice.counted.as_ref().map(|counted| row("counts as", counted)));
-    lines.extend(distinct_rows("passes over", choices().flat_map(|choice| &choice.passes_over)));
+    lines.extend(distinct_rows("overrides", choices().flat_map(|choice| &choice.passes_over)));
     lines.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
     lines.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
     lines.extend(target.rows_about_jobs(version));

@@ -1,7 +1,7 @@
 //! The table of targets, one row each.
 
 use belay_api::{
-    NextStep,
+    AnnotationPrefix, NextStep,
     target::{Gate, UpdateStep},
 };
 use belay_engine::advice::{Placeholders, Suggestion};
@@ -17,6 +17,7 @@ use super::{
     view::recorded_workload,
 };
 use crate::{
+    Cluster, Error,
     facts::{
         helm::{DeclaredImage, RELEASE_NAME},
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
@@ -49,6 +50,21 @@ const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Cut("NAME", 20),
     Shrink::Remove("IMAGE"),
 ];
+
+/// Reads the targets, with all that their rows need.
+pub(super) async fn read(
+    cluster: &Cluster,
+    args: &StatusArgs,
+    prefix: Option<&AnnotationPrefix>,
+) -> Result<Fleet, Error> {
+    let scope = cluster.scope(args.all_namespaces);
+    let mut fleet =
+        cluster.read_fleet(scope, args.selector.as_deref(), args.depth(), prefix).await?;
+    if args.output.machine_format().is_none() {
+        cluster.read_serving(&mut fleet, prefix).await;
+    }
+    Ok(fleet)
+}
 
 /// Keeps the targets that the arguments ask for.
 pub(super) fn retain_selected(fleet: &mut Fleet, args: &StatusArgs, options: &DisplayOptions) {
@@ -152,7 +168,7 @@ pub(super) fn row_cells(
         live.and_then(|live| live.followed(&status.containers, &prefix).into_iter().next());
     let current = status.current.clone().unwrap_or_default();
     let image = match container {
-        Some(container) => shorten_image_with_version(&container.image, &container.version()),
+        Some(container) => image_cell(container, listed.serving.as_deref()),
         None => shorten_image_with_version(
             &current.image.unwrap_or_default(),
             &current.tag.unwrap_or_default(),
@@ -202,6 +218,19 @@ fn missing_cell(listed: &ListedTarget) -> Line {
     match listed.live {
         Fact::Known(_) => Line::new(),
         Fact::Unknown(_) => Line::styled(Paint::Warn, UNKNOWN_CELL),
+    }
+}
+
+/// READY counts the pods of all versions. So while only the pods of another version are ready, the
+/// cell names that version, and WANTED has the workload's.
+fn image_cell(container: &LiveContainer, serving: Option<&[String]>) -> String {
+    let version = container.version();
+    let image = shorten_image_with_version(&container.image, &version);
+    match serving {
+        Some(serving) if !serving.is_empty() && !serving.contains(&version) => {
+            format!("{}:{}", image.split(':').next().unwrap_or_default(), serving.join(","))
+        }
+        _ => image,
     }
 }
 

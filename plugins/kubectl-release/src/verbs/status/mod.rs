@@ -99,10 +99,8 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let scope = cluster.scope(args.all_namespaces);
     let options = args.display_options(session);
     let prefix = session.global.annotation_prefix.clone();
-    let labels = args.selector.as_deref();
 
-    let mut fleet = cluster
-        .read_fleet(scope, labels, args.depth(), prefix.as_ref())
+    let mut fleet = list::read(&cluster, args, prefix.as_ref())
         .await
         .map_err(|error| cluster.explain_not_installed(error))?;
     session.out.print_notes(cluster.check_operators(&mut fleet).await)?;

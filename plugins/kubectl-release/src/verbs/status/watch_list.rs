@@ -38,10 +38,8 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let mut refresh = Refresh::new(signals, RATE).with_timeout(args.timeout);
 
     let prefix = session.global.annotation_prefix.clone();
-    let selector = args.selector.as_deref();
     let mut last_read = Instant::now();
-    let mut latest = cluster
-        .read_fleet(scope, selector, args.depth(), prefix.as_ref())
+    let mut latest = list::read(&cluster, args, prefix.as_ref())
         .await
         .map_err(|error| cluster.explain_not_installed(error))?;
     let outage_notes = cluster.check_operators(&mut latest).await;
@@ -56,7 +54,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             Tick::Read => {
                 refresh.throttle(last_read).await;
                 last_read = Instant::now();
-                match cluster.read_fleet(scope, selector, args.depth(), prefix.as_ref()).await {
+                match list::read(&cluster, args, prefix.as_ref()).await {
                     // Keep what is known about the operators, to report each outage only once.
                     Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
                     // Keep the last output until a read succeeds again.
