@@ -36,9 +36,6 @@ use super::{
 /// The namespace of the operator on all pages.
 const HOME: &str = "belay-system";
 
-/// The public project that the quick start follows. Here it is scripted like the others.
-const SAMPLE: &str = "stefanprodan/podinfo";
-
 /// The private registry that pages name, and the login in their pull secrets.
 const PRIVATE: &str = "registry.example.com";
 const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
@@ -75,10 +72,6 @@ impl Bed {
         let none: [&str; 0] = [];
         let token = github.create_token("guide", &Rights::read(none).everywhere())?;
         let desk = Arc::new(Desk { github, registry: Registry::start(cluster).await? });
-        desk.github.create_repository(SAMPLE)?;
-        for tag in ["6.7.0", "6.7.1"] {
-            desk.publish(SAMPLE, NewRelease::new(tag)).await?;
-        }
         let port = desk.open()?;
         let private = desk.registry.front(&format!("acme-{page}/web"), Some(LOGIN)).await?;
         let chat = Chat::start()?;
@@ -95,7 +88,7 @@ impl Bed {
 
     /// Like `installed`, in the given cluster and with further values of the chart.
     pub async fn installed_in(cluster: &'static Cluster, values: &[&str]) -> Result<Self> {
-        let bed = Self::empty(cluster).await?;
+        let bed = Self::with_private_images_of("outdated", cluster).await?;
         let kubectl = |words: &[&str]| anyhow::Ok(bed.cluster.tool(Binary::Kubectl)?.args(words));
         kubectl(&["create", "namespace", HOME])?.ok().await?;
         let token = format!("--from-literal=token={}", bed.token);

@@ -8,5 +8,4 @@ pub mod session;
 pub mod shown;
 
 /// The pages that the `smoke` tests run. Together they show each main feature.
-pub const SMOKE: [&str; 6] =
-    ["applications", "helm", "incident", "quickstart", "registry-tags", "staging"];
+pub const SMOKE: [&str; 6] = ["applications", "follow", "helm", "incident", "outdated", "staging"];

@@ -24,23 +24,13 @@ use super::{
 const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
-const INSTALLED: &[&str] = &[
-    "annotate",
-    "charts",
-    "deploy",
-    "git",
-    "hold",
-    "manifests",
-    "pipelines",
-    "rollback",
-    "troubleshooting",
-];
+const INSTALLED: &[&str] =
+    &["charts", "deploy", "git", "hold", "manifests", "pipelines", "rollback", "troubleshooting"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
 
 #[rstest]
-#[case("annotate")]
 #[case("charts")]
 #[case("deploy")]
 #[case("git")]
@@ -54,14 +44,11 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
     Bed::installed().await?.play(page).await
 }
 
-/// These pages install Belay, so each needs a cluster of its own.
-#[rstest]
-#[case::outdated("outdated")]
-#[case::tutorial("tutorial")]
+/// This page installs Belay, so it needs a cluster of its own.
 #[tokio::test]
-async fn a_page_leads_from_an_empty_cluster_to_an_update(#[case] page: &str) -> Result<()> {
+async fn the_tutorial_leads_from_an_empty_cluster_to_an_update() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
-    Bed::with_private_images_of(page, private.cluster).await?.play(page).await
+    Bed::with_private_images_of("tutorial", private.cluster).await?.play("tutorial").await
 }
 
 #[tokio::test]
@@ -96,8 +83,7 @@ fn names() -> Result<BTreeSet<String>> {
 fn every_page_with_commands_is_run() -> Result<()> {
     // The post-renderer's own tests run its page.
     let run =
-        [RECONFIGURING, INSTALLED, &SMOKE, &["install", "outdated", "post-renderer", "tutorial"]]
-            .concat();
+        [RECONFIGURING, INSTALLED, &SMOKE, &["install", "post-renderer", "tutorial"]].concat();
     let index = read_page("README")?;
     for name in names()? {
         let text = read_page(&name)?;

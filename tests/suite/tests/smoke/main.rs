@@ -1,9 +1,9 @@
 //! Shows each main feature working on one control plane, with the chart installed and the real
 //! programs.
 //!
-//! The scenarios are pages of the guide: an update (`quickstart`), upgrades by Helm 3 and Helm 4
-//! (`helm`), rollbacks (`incident`), a fixed tag (`registry-tags`), an approval (`staging`), and a
-//! group with a migration (`applications`).
+//! The scenarios are pages of the guide: what is outdated (`outdated`), updates from tags, a fixed
+//! tag and GitHub (`follow`), upgrades by Helm 3 and Helm 4 (`helm`), rollbacks (`incident`), an
+//! approval (`staging`), and a group with a migration (`applications`).
 
 use anyhow::Result;
 use belay_suite::guide::{SMOKE, bed::Bed};
@@ -20,8 +20,7 @@ static BED: OnceCell<Bed> = OnceCell::const_new();
 #[rstest]
 #[tokio::test]
 async fn a_page_of_the_guide_does_what_it_shows(
-    #[values("applications", "helm", "incident", "quickstart", "registry-tags", "staging")]
-    page: &str,
+    #[values("applications", "follow", "helm", "incident", "outdated", "staging")] page: &str,
 ) -> Result<()> {
     assert!(SMOKE.contains(&page));
     let install = async || Bed::installed_in(Cluster::shared().await?, &VALUES).await;
