@@ -149,8 +149,8 @@ named_values! {
         Superseded = "Superseded" => [Allow],
         /// True: it failed, but the cause lies outside this version. For example, its pods lacked a
         /// node or a Secret, or the previous version failed too. Belay tries again after an hour,
-        /// and doubles that pause after each try, up to a day. If a failed try means downtime, you
-        /// must allow the version yourself.
+        /// and doubles that pause after each try, up to a day. You must allow the version yourself
+        /// once its containers have run and failed in two tries, or if a failed try means downtime.
         BlockedTemporarily = "BlockedTemporarily" => [Allow],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
