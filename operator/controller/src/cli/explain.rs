@@ -30,7 +30,7 @@ pub struct Explain {
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CREDENTIALS_FILE")]
     pub registry_credentials_file: Option<PathBuf>,
 
-    /// CA certificates (PEM) to trust for the registry, in addition to the system's
+    /// CA certificates (PEM) to trust for registries. Belay also trusts the system's
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
 

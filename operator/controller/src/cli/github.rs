@@ -19,8 +19,8 @@ pub struct GithubArguments {
     )]
     pub github_url: Url,
 
-    /// A file with a GitHub token, read again before each use. Without a token, GitHub allows 60
-    /// requests an hour, and only for public repositories
+    /// A file with a GitHub token. Belay reads it again before each use. Without a token, GitHub
+    /// allows 60 requests an hour, and only for public repositories
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_TOKEN_FILE")]
     pub github_token_file: Option<PathBuf>,
 
@@ -34,7 +34,7 @@ pub struct GithubArguments {
     )]
     pub github_app_id: Option<u64>,
 
-    /// A file with the App's private key (PEM), read again before each use
+    /// A file with the App's private key (PEM). Belay reads it again before each use
     #[arg(
         long,
         value_name = "FILE",
@@ -53,7 +53,7 @@ pub struct GithubArguments {
     )]
     pub github_app_installation_id: Option<u64>,
 
-    /// CA certificates (PEM) to trust for GitHub, in addition to the system's
+    /// CA certificates (PEM) to trust for GitHub. Belay also trusts the system's
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_CA_FILE")]
     pub github_ca_file: Option<PathBuf>,
 }

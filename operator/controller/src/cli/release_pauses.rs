@@ -15,8 +15,8 @@ pub struct ReleasePauses {
     #[arg(long, value_name = "PREFIX", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]
     pub annotation_prefix: AnnotationPrefix,
 
-    /// The full key of the annotation with which an older operator marked the ScaledObjects that it
-    /// paused. You can repeat this option
+    /// The annotation with which an older operator marked the KEDA ScaledObjects that it paused.
+    /// Give the full key. You can repeat this option
     #[arg(
         long,
         value_name = "KEY",
@@ -26,8 +26,8 @@ pub struct ReleasePauses {
     )]
     pub migrate_pause_mark: Vec<String>,
 
-    /// First scale this Deployment of the operator to zero, and wait until it gives up its Lease,
-    /// so that it cannot pause a ScaledObject again
+    /// First scale this Deployment of the operator to zero, and wait until it gives up its Lease.
+    /// It then cannot pause a ScaledObject again
     #[arg(long, value_name = "NS/NAME", value_parser = values::operator_deployment)]
     pub stop: Option<OperatorDeployment>,
 

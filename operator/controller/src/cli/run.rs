@@ -80,8 +80,8 @@ pub struct Run {
     )]
     pub migrate_from_field_manager: Option<String>,
 
-    /// The full key of the annotation with which an older operator marked the KEDA ScaledObjects
-    /// that it paused. Belay removes those pauses. You can repeat this option
+    /// The annotation with which an older operator marked the KEDA ScaledObjects that it paused.
+    /// Give the full key. Belay removes those pauses. You can repeat this option
     #[arg(
         long,
         value_name = "KEY",
@@ -94,12 +94,12 @@ pub struct Run {
     #[command(flatten)]
     pub github: GithubArguments,
 
-    /// CA certificates (PEM) to trust for registries, in addition to the system's
+    /// CA certificates (PEM) to trust for registries. Belay also trusts the system's
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
 
-    /// A dockerconfigjson file with the operator's own registry credentials, read again before each
-    /// use
+    /// A dockerconfigjson file with the operator's own registry credentials. Belay reads it again
+    /// before each use
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CREDENTIALS_FILE")]
     pub registry_credentials_file: Option<PathBuf>,
 
@@ -123,8 +123,8 @@ pub struct Run {
     #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
 
-    /// A host, domain or network that Belay reaches without the proxy, written as in Go's NO_PROXY.
-    /// You can repeat this option
+    /// A host, domain or network that Belay reaches without the proxy. Write it as in Go's
+    /// NO_PROXY. You can repeat this option
     #[arg(
         long,
         value_name = "HOST",
@@ -134,7 +134,7 @@ pub struct Run {
     )]
     pub no_proxy: Vec<String>,
 
-    /// A file with USER:PASSWORD for the proxy, read once at startup
+    /// A file with USER:PASSWORD for the proxy. Belay reads it once at startup
     #[arg(long, value_name = "FILE", requires = "proxy", env = "BELAY_PROXY_CREDENTIALS_FILE")]
     pub proxy_credentials_file: Option<PathBuf>,
 
@@ -149,9 +149,10 @@ pub struct Run {
     )]
     pub poll_interval: Duration,
 
-    /// If Helm restores an older image within this time after a version became healthy, Belay takes
-    /// that for a manual rollback and keeps the older image. This does not apply when Helm only
-    /// undoes an upgrade that used the post-renderer
+    /// How long after an update Belay accepts a rollback by Helm. If Helm restores an older image
+    /// within this time after a version became healthy, Belay takes that for a manual rollback and
+    /// keeps the older image. This does not apply when Helm only undoes an upgrade that used the
+    /// post-renderer
     #[arg(
         long,
         value_name = "D",
@@ -230,8 +231,8 @@ pub struct Run {
     )]
     pub check_platforms: bool,
 
-    /// Look for the images of the first host on the second host, which can include a path. Belay
-    /// never writes the mirror into a workload. You can repeat this option
+    /// Look for the images of the first host on the second host. The second can include a path.
+    /// Belay never writes the mirror into a workload. You can repeat this option
     #[arg(
         long,
         value_name = "HOST=HOST",
@@ -281,21 +282,21 @@ pub struct Run {
     #[arg(long, value_name = "URL", requires = "argocd_token_file", env = "BELAY_ARGOCD_URL")]
     pub argocd_url: Option<reqwest::Url>,
 
-    /// A file with an Argo CD token, read again before each use
+    /// A file with an Argo CD token. Belay reads it again before each use
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_TOKEN_FILE")]
     pub argocd_token_file: Option<PathBuf>,
 
-    /// CA certificates (PEM) to trust for Argo CD, in addition to the system's
+    /// CA certificates (PEM) to trust for Argo CD. Belay also trusts the system's
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_CA_FILE")]
     pub argocd_ca_file: Option<PathBuf>,
 
-    /// Send notifications to a webhook. The directory holds its address in the file url, and its
-    /// signing key in the file key. Belay reads them again before each use. You can repeat this
-    /// option
+    /// Send notifications to the webhook that this directory describes. The directory holds its
+    /// address in the file url, and its signing key in the file key. Belay reads them again before
+    /// each use. You can repeat this option
     #[arg(long, value_name = "DIR", value_delimiter = ',', env = "BELAY_NOTIFY_DIR")]
     pub notify_dir: Vec<PathBuf>,
 
-    /// Send only the events of this namespace to the webhook NAME, which is the last part of a
+    /// Send only the events of this namespace to the webhook NAME. NAME is the last part of a
     /// --notify-dir. You can repeat this option
     #[arg(
         long,
@@ -310,8 +311,8 @@ pub struct Run {
     #[arg(long, value_name = "NAME=TYPE", value_delimiter = ',', env = "BELAY_NOTIFY_TYPE")]
     pub notify_type: Vec<String>,
 
-    /// The format of the messages to the webhook NAME: full (the default), text for only a short
-    /// text, or teams for Microsoft Teams. You can repeat this option
+    /// The format of the messages to the webhook NAME: full (the default), text or teams. Use text
+    /// for only a short text, and teams for Microsoft Teams. You can repeat this option
     #[arg(long, value_name = "NAME=FORMAT", value_delimiter = ',', env = "BELAY_NOTIFY_FORMAT")]
     pub notify_format: Vec<String>,
 
@@ -319,7 +320,7 @@ pub struct Run {
     #[arg(long, value_name = "NAME", env = "BELAY_NOTIFY_CLUSTER_NAME")]
     pub notify_cluster_name: Option<String>,
 
-    /// CA certificates (PEM) to trust for notifications, in addition to the system's
+    /// CA certificates (PEM) to trust for notifications. Belay also trusts the system's
     #[arg(long, value_name = "FILE", env = "BELAY_NOTIFY_CA_FILE")]
     pub notify_ca_file: Option<PathBuf>,
 
@@ -342,12 +343,13 @@ pub struct Run {
     )]
     pub admin_bind: SocketAddr,
 
-    /// A file with the token that requests to --admin-bind must carry, read again before each use
+    /// A file with the token that requests to --admin-bind must carry. Belay reads it again before
+    /// each use
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
-    /// A file with secrets, one per line, for the webhook through which GitHub and registries
-    /// announce new versions. Without this file, the webhook is off
+    /// A file with the secrets for the webhook at --webhook-bind. Write one per line. Without this
+    /// file, the webhook is off
     #[arg(long, value_name = "FILE", env = "BELAY_WEBHOOK_SECRET_FILE")]
     pub webhook_secret_file: Option<PathBuf>,
 

@@ -12,7 +12,7 @@ Examples:
   kubectl release history web --diff -1,-2            compare the newest with the one before
   kubectl release history web --diff web-2b7e1f0,web-4f1c0a9")]
 pub struct HistoryArgs {
-    /// Name of the target. Without a name, you get one timeline of all targets in the namespace
+    /// Name of the target; default: one timeline of all targets in the namespace
     pub name: Option<String>,
     /// Show one timeline of the targets in all namespaces
     #[arg(short = 'A', long, conflicts_with = "diff")]

@@ -28,7 +28,7 @@ pub struct RollbackArgs {
     /// Roll back all targets whose workloads have these labels. This needs --yes
     #[arg(short = 'l', long, value_name = "LABELS", requires = "yes")]
     pub selector: Option<String>,
-    /// The version to roll back to. Give the name of a Release, a tag, a digest, the label that
+    /// The version to roll back to: the name of a Release, a tag, a digest, the label that
     /// `history` shows beside a digest, or -N to go back by N Releases
     #[arg(long, value_name = "RELEASE|TAG|-N", allow_hyphen_values = true)]
     pub to: Option<String>,

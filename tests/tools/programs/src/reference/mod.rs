@@ -11,9 +11,9 @@ use std::{collections::BTreeMap, fmt::Write as _};
 
 use anyhow::Result;
 use belay_post_renderer::report::Report;
-use clap::CommandFactory as _;
+use clap::{Arg, CommandFactory as _};
 
-use self::command_line::{about, heading, table};
+use self::command_line::{Detail, Row, about, heading, row, rows_with_pointer, table};
 
 /// Returns the text of each file by its name.
 pub fn files() -> Result<BTreeMap<&'static str, String>> {
@@ -48,7 +48,9 @@ fn post_renderer() -> Result<String> {
          [`belay install-plugin`](../guide/helm.md#set-up), and [the \
          schema](belay-report.schema.json) of `--report json`.\n"
     )?;
-    page.push_str(&table(command.get_arguments()));
+    let visible = command.get_arguments().filter(|argument| !argument.is_hide_set());
+    let rows: Vec<_> = visible.map(|argument| row(argument, Detail::All)).collect();
+    page.push_str(&table(&rows));
     Ok(page)
 }
 
@@ -57,12 +59,14 @@ fn operator() -> Result<String> {
     let mut command = belay_operator::cli::Cli::command();
     command.build();
     let mut page = heading(1, command.get_name());
-    page.push_str(&about(&command));
     writeln!(
         page,
-        "An option overrides its variable, and an empty variable counts as unset. The chart sets \
-         these options from its values. [Metrics](metrics.md) are served at `--health-bind`.\n"
+        "The chart sets these options from its values. An option overrides its variable, and an \
+         empty variable counts as unset. `belay-operator COMMAND --help` says more about each \
+         option, such as what applies without it and whether you can repeat it. See also \
+         [the exit codes](exit-codes.md) and [the metrics](metrics.md).\n"
     )?;
+    let mut rows_of_run: Vec<Row> = Vec::new();
     for command in command.get_subcommands() {
         if command.is_hide_set() || command.get_name() == "help" {
             continue;
@@ -73,13 +77,21 @@ fn operator() -> Result<String> {
         let (annotations, options): (Vec<_>, Vec<_>) = command
             .get_arguments()
             .partition(|argument| argument.get_help_heading() == Some("Annotations"));
-        page.push_str(&table(options));
+        let rows = rows_with_pointer(
+            options,
+            Detail::Sentence,
+            |argument: &Arg| rows_of_run.contains(&row(argument, Detail::Sentence)),
+            "As for `run`, with the same variables and defaults",
+        );
+        page.push_str(&table(&rows));
+        if command.get_name() == "run" {
+            rows_of_run = rows;
+        }
         if !annotations.is_empty() {
             writeln!(
                 page,
-                "\nEach [annotation of a workload](annotations.md) is an option of the same name, except \
-                 `repo`: `--range '^1'` stands for `range`, `--prereleases` alone for \
-                 `prereleases: \"true\"`."
+                "\n`--help` lists the [annotations](annotations.md) that you can give. \
+                 `--prereleases` alone stands for `prereleases: \"true\"`."
             )?;
         }
         page.push('\n');

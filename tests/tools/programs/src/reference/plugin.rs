@@ -2,30 +2,49 @@
 
 use std::fmt::Write as _;
 
-use anyhow::Result;
-use clap::{Arg, CommandFactory as _};
+use anyhow::{Context as _, Result};
+use clap::{Arg, Command, CommandFactory as _};
 use kubectl_release::{cli::Cli, facts::doctor::Check};
 
-use super::command_line::{about, heading, table};
+use super::command_line::{Detail, about, first_sentence, heading, row, rows_with_pointer, table};
+
+/// The options that many verbs have, and that the page explains only once.
+const SHARED: [&str; 4] = ["yes", "dry-run", "output", "no-headers"];
+
+/// The `--help` of a verb names the values of an option, but only this page explains them.
+const DETAIL: Detail = Detail::SentenceAndValues;
 
 /// The command line of `kubectl release`.
 pub(super) fn page() -> Result<String> {
     let mut command = Cli::command().bin_name("kubectl release");
     command.build();
     let mut page = heading(1, "kubectl release");
-    page.push_str(&about(&command));
+    let summary = command.get_about().map(ToString::to_string).unwrap_or_default();
     writeln!(
         page,
-        "Put all options after `kubectl release`. Options that kubectl also has mean the same \
-         here.\n"
+        "{}. [Concepts](../guide/concepts.md) explains the words used here.\n\n\
+         Put all options after `kubectl release`. Options that kubectl also has mean the same \
+         here. `kubectl release VERB --help` says more about each option. See also \
+         [the exit codes](exit-codes.md).\n",
+        first_sentence(&summary)
     )?;
-    if let Some(help) = command.get_after_help() {
-        let help = help.to_string();
-        let verbs = help.split("\n\nExit codes:").next().unwrap_or_default();
-        writeln!(page, "```\n{verbs}\n```\n\nSee also [the exit codes](exit-codes.md).\n")?;
+
+    let global = rows_with_pointer(
+        command.get_arguments(),
+        Detail::Sentence,
+        Arg::is_hide_short_help_set,
+        "As in kubectl; see `kubectl release --help`",
+    );
+    writeln!(page, "## Options of every verb\n\n{}", table(&global))?;
+
+    let mut shared = Vec::new();
+    for long in SHARED {
+        let mut options = command.get_subcommands().flat_map(Command::get_arguments);
+        let option = options.find(|option| option.get_long() == Some(long));
+        shared.push(row(option.with_context(|| format!("no verb has --{long}"))?, DETAIL));
     }
-    writeln!(page, "## Options of every verb\n")?;
-    page.push_str(&table(command.get_arguments()));
+    write!(page, "## Options of several verbs\n\n{}", table(&shared))?;
+
     for verb in command.get_subcommands() {
         if verb.is_hide_set() || verb.get_name() == "help" {
             continue;
@@ -41,8 +60,14 @@ pub(super) fn page() -> Result<String> {
             writeln!(page, "[Its checks](doctor-checks.md) have ids.\n")?;
         }
         let own = |argument: &&Arg| !argument.is_global_set() && argument.get_id() != "help";
-        if verb.get_arguments().filter(own).any(|argument| !argument.is_hide_set()) {
-            page.push_str(&table(verb.get_arguments().filter(own)));
+        let rows = rows_with_pointer(
+            verb.get_arguments().filter(own),
+            DETAIL,
+            |argument: &Arg| shared.contains(&row(argument, DETAIL)),
+            "See [above](#options-of-several-verbs)",
+        );
+        if !rows.is_empty() {
+            page.push_str(&table(&rows));
         }
     }
     Ok(page.trim_end().to_owned() + "\n")

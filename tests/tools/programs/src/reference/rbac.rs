@@ -54,11 +54,11 @@ const OPERATOR: [Purpose; 25] = [
         "carry out Rollbacks, create automatic ones, save their status for backups, delete old ones",
     ),
     ("releasetargets.belay.dev", KEEPS, false, "keep a ReleaseTarget for each target"),
-    ("releases/status.belay.dev", "update", false, "write a Release's status"),
-    ("rollbacks/status.belay.dev", "update", false, "write a Rollback's progress"),
-    ("releasetargets/status.belay.dev", "update", false, "write a target's status"),
+    ("releases/status.belay.dev", "update", false, "write their status"),
+    ("rollbacks/status.belay.dev", "update", false, "write their status"),
+    ("releasetargets/status.belay.dev", "update", false, "write their status"),
     ("automatedrollbackpolicies.belay.dev", "list watch", false, "learn when to roll back"),
-    ("automatedrollbackpolicies/status.belay.dev", "update", false, "write a policy's status"),
+    ("automatedrollbackpolicies/status.belay.dev", "update", false, "write their status"),
     ("events.events.k8s.io", "create patch", false, "record [events](events.md) on workloads"),
     ("namespaces", "get", false, "read the annotations `release-limit` and `hold`"),
     (
@@ -75,7 +75,7 @@ const OPERATOR: [Purpose; 25] = [
     ),
     ("leases.coordination.k8s.io", "get update", true, "elect a leader, and show that it runs"),
     ("secrets", "get", false, "read the pull secrets that pods and ServiceAccounts name"),
-    ("serviceaccounts", "get", false, "learn which pull secrets they name"),
+    ("serviceaccounts", "get", false, "read the pull secrets that pods and ServiceAccounts name"),
     ("scaledobjects.keda.sh", "list patch", false, "remove Belay's pauses"),
     ("deployments/scale.apps", "patch", true, "stop the operator before removing its pauses"),
     ("leases.coordination.k8s.io", "get", true, "confirm that the operator has stopped"),
@@ -87,7 +87,7 @@ const OPTIONAL: [Purpose; 9] = [
         "clusteranalysistemplates.argoproj.io",
         "list",
         false,
-        "find shared templates, with `analysis.enabled`",
+        "find analysis templates, with `analysis.enabled`",
     ),
     (
         "statefulsets.apps",
@@ -138,10 +138,15 @@ const PEOPLE: [Purpose; 9] = [
         true,
         "see whether the operator runs. The groups in `rbac.leaseReaders` may do so too. Except on GKE, that is by default everyone who has signed in",
     ),
-    ("releases.belay.dev", "get list watch", false, "see what runs and ran"),
-    ("rollbacks.belay.dev", "get list watch", false, "see who rolled back, and how it ended"),
-    ("releasetargets.belay.dev", "get list watch", false, "see a workload's status"),
-    ("automatedrollbackpolicies.belay.dev", "get list watch", false, "see policies"),
+    ("releases.belay.dev", "get list watch", false, "see Belay's records and policies"),
+    ("rollbacks.belay.dev", "get list watch", false, "see Belay's records and policies"),
+    ("releasetargets.belay.dev", "get list watch", false, "see Belay's records and policies"),
+    (
+        "automatedrollbackpolicies.belay.dev",
+        "get list watch",
+        false,
+        "see Belay's records and policies",
+    ),
     ("releases.belay.dev", "patch", false, "annotate Releases"),
     (
         "automatedrollbackpolicies.belay.dev",
@@ -207,7 +212,8 @@ pub(super) fn page() -> Result<String> {
     ))
 }
 
-/// One row for each rule, with the role that holds it in each column.
+/// One row for each rule, with the role that holds it in each column. Rules that differ only in
+/// their resource share a row.
 fn table(columns: &[Column], purposes: &[Purpose]) -> Result<String> {
     let mut rows = Vec::new();
     for (column, (_, roles)) in columns.iter().enumerate() {
@@ -226,6 +232,7 @@ fn table(columns: &[Column], purposes: &[Purpose]) -> Result<String> {
     let headings: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
     let mut table = format!("| resource | verbs | {} | purpose |\n", headings.join(" | "));
     writeln!(table, "|{}", " --- |".repeat(columns.len() + 3))?;
+    let mut merged: Vec<(Vec<&str>, String)> = Vec::new();
     for ((resource, verbs, names), roles) in rows {
         let (.., purpose) = purposes
             .iter()
@@ -240,11 +247,14 @@ fn table(columns: &[Column], purposes: &[Purpose]) -> Result<String> {
             if roles.is_empty() { "–".to_owned() } else { roles.join(", ") }
         };
         let roles = roles.iter().map(cell).collect::<Vec<_>>().join(" | ");
-        writeln!(
-            table,
-            "| `{resource}`{only} | {} | {roles} | {purpose} |",
-            verbs.replace(' ', ", ")
-        )?;
+        let rest = format!("{only} | {} | {roles} | {purpose} |", verbs.replace(' ', ", "));
+        match merged.iter().position(|(_, known)| *known == rest) {
+            Some(row) => merged[row].0.push(resource),
+            None => merged.push((vec![resource], rest)),
+        }
+    }
+    for (resources, rest) in merged {
+        writeln!(table, "| `{}`{rest}", resources.join("`, `"))?;
     }
     Ok(table)
 }
@@ -275,18 +285,17 @@ mod tests {
         let page = page().unwrap();
         for row in [
             "| `nodes` | list, watch | ClusterRole | ClusterRole | – | ",
-            "| `secrets` | get | ClusterRole `pull-secrets` | Role | Role | ",
+            "| `secrets`, `serviceaccounts` | get | ClusterRole `pull-secrets` | Role | Role | ",
             "| `deployments/scale.apps`, only `belay-operator` | patch | Role `release-pauses` | ",
             "| `rollbacks.belay.dev` | create | ClusterRole `edit` | ",
         ] {
             assert!(page.contains(row), "{row} is not in {page}");
         }
-        let rows = page.lines().filter(|line| line.starts_with("| `"));
-        assert_eq!(
-            rows.count(),
-            OPERATOR.len() + OPTIONAL.len() + PEOPLE.len(),
-            "a purpose is unused"
-        );
+        for (resource, .., purpose) in OPERATOR.iter().chain(&OPTIONAL).chain(&PEOPLE) {
+            let resource = format!("`{resource}`");
+            let is_used = page.lines().any(|row| row.contains(&resource) && row.contains(*purpose));
+            assert!(is_used, "a purpose of {resource} is unused: {purpose}");
+        }
     }
 
     #[test]

@@ -30,7 +30,9 @@ fn every_option_of_the_operator_has_its_row_but_annotations() {
         "| `--check-platforms true\\|false` | `BELAY_CHECK_PLATFORMS` | `true` | ",
         "| `--admin-bind IP:PORT` | `BELAY_ADMIN_BIND` | `127.0.0.1:8081` | ",
         "| `OWNER/NAME` | – | – | ",
-        "| `-o`, `--output table\\|json` | – | `table` | ",
+        "| `-o`, `--output table\\|json` | – | `table` | The output format |",
+        "| `--running TAG` | – | – | The tag of the running image |",
+        "| `--github-url`, `--github-token-file`, ",
     ] {
         assert!(rows.iter().any(|actual| actual.starts_with(row)), "{row} is not in {page}");
     }
@@ -55,14 +57,17 @@ fn every_verb_and_option_of_the_plugin_is_on_its_page_once() {
         "| `-n`, `--namespace NAME` | – | ",
         "| `--request-timeout DURATION` | `10s` | ",
         "| `--until ready\\|held\\|rolled-out` | Watch until",
-        "| `--wait[=DURATION]` | – | ",
-        "| `--to RELEASE\\|TAG\\|-N` | – | ",
+        "| `--wait[=DURATION]` | Wait until",
+        "| `--to RELEASE\\|TAG\\|-N` | The version",
         "| `-o`, `--output FORMAT` | – | ",
+        "| `--yes`, `--dry-run`, `--output` | See ",
+        "| `--cluster`, `--user`, `--server`, ",
     ] {
         assert!(rows.iter().any(|actual| actual.starts_with(row)), "{row} is not in {page}");
     }
     let contexts = rows.iter().filter(|row| row.contains("--context ")).count();
     assert_eq!(contexts, 1, "an option of every verb is told once");
+    assert_eq!(page.matches("`--output FORMAT`").count(), 1, "a shared option is explained once");
     for verb in ["status", "history", "rollback", "hold", "resume", "adopt", "leave", "owners"] {
         assert!(page.contains(&format!("## `kubectl release {verb}`\n")), "{verb}");
     }
