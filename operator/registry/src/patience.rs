@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Without a deadline, how long a host may refuse every request before the client gives up.
+/// Without a deadline, how long a host may refuse every request before a request fails. If that
+/// request is for a later page of tags, the list waits for up to two more minutes, and asks again.
 const MAX_REFUSAL: Duration = Duration::from_secs(15);
 /// The same for a login that is refused without a delay. That is how Docker Hub answers for a
 /// locked account, and further attempts would keep it locked.
