@@ -235,6 +235,20 @@ async fn needs_pod_the_guard_closes_after_an_accepted_image(#[case] way: Way) ->
     story.rests_on("1.3.1").await
 }
 
+/// A lent image avoids the conflict, but the guard still refuses the older image.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loan_does_not_hide_that_the_guard_refuses_the_rollback() -> Result<()> {
+    let story = Story::start("accidents", Way::Unforced, "deny").await?;
+    story.update("1.0.1").await?;
+
+    let said = story.says("upgrade web CHART BELAY --rollback-on-failure").await?;
+    ensure!(said.contains("such as helmGuard=deny"), "{said}");
+
+    let forgotten = story.helm("upgrade web CHART --force-conflicts").await?;
+    ensure!(forgotten.stderr.contains("Helm must not change it"), "{forgotten:?}");
+    story.update("1.0.2").await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_image_takes_no_other_workload_back() -> Result<()> {
     let story = Story::start("accidents", Way::Unforced, "warn").await?;

@@ -275,16 +275,18 @@ impl Comparison {
         let forced = format!("{flags} {force}");
         let before = self.live().await?;
         let (plain_revision, belay_revision) = &target.revisions;
-        let mut belay = self.belay.roll_back(belay_revision, &flags).await?;
+        let (plain, mut belay) = try_join!(
+            self.plain.roll_back(plain_revision, &forced),
+            self.belay.roll_back(belay_revision, &flags)
+        )?;
         if belay.stderr.contains(CONFLICT) {
             self.forbid_conflict_on_images(&target, &belay)?;
-            // After a conflict, Helm forgets the objects that the rollback should have deleted.
-            // So plain Helm gets the same first attempt.
-            drop(self.plain.roll_back(plain_revision, &flags).await?);
             belay = self.belay.roll_back(belay_revision, &forced).await?;
+            // After a conflict, Helm forgets which objects the rollback should have deleted.
+            for side in [&self.plain, &self.belay] {
+                side.delete_all_but(&target.chart).await?;
+            }
         }
-        let plain = self.plain.roll_back(plain_revision, &forced).await?;
-
         self.deployed = target;
         self.check_rollback(&before, [plain.status.success(), belay.status.success()], &belay).await
     }
