@@ -451,10 +451,6 @@ mod tests {
     #[case::a_misspelt_gate("Deployment web FOLLOW @aproval=all app=:4.0", &[(Topic::InvalidSetting, "is belay.dev/approval meant")])]
     #[case::unknown("Deployment web FOLLOW @colour=red app=:4.0", &[(Topic::InvalidSetting, "belay.dev/colour is unknown")])]
     #[case::misspelt("Deployment web FOLLOW @baek=5m app=:4.0", &[(Topic::InvalidSetting, "Rename it to belay.dev/bake")])]
-    #[case::a_misspelt_range(
-        "Deployment web @repo=oci://ghcr.io/acme/till @rnage=^4 app=ghcr.io/acme/till:4.0",
-        &[(Topic::InvalidSetting, "belay.dev/range"), (Topic::InvalidSetting, "belay.dev/rnage: it is unknown; is belay.dev/range meant")],
-    )]
     #[case::no_repo("Deployment web @range=^4 app=:4.0", &[(Topic::InvalidSetting, "no belay.dev/repo")])]
     #[case::ambiguous(
         "Deployment web @repo=acme/till stats=stats:1.0 app=:4.0 init:copy=:4.0",

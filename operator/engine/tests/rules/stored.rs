@@ -256,11 +256,13 @@ fn after_an_upgrade_only_the_next_release_is_deployed(#[case] sample: Sample, #[
 #[test]
 fn an_accepted_request_is_carried_out_after_an_upgrade() {
     let mut case = sample!("2aa558d").case("waits");
-    let image = case.store_version("4.3.0");
+    assert_eq!(applies(&case.work(10)), []);
 
+    case.workload().rollout.paused = false;
+    case.complete();
     case.work(HOUR);
 
-    assert_eq!(case.live(), image);
+    assert_eq!(case.live(), "registry.example/kiosk/waits:4.3.0");
 }
 
 #[rstest]
@@ -274,7 +276,6 @@ fn a_failed_migration_still_stops_the_whole_group(#[case] name: &str, #[case] ga
     for tag in ["v4.2.0", "v4.3.0", "v4.4.0"] {
         case.publish(tag);
     }
-    case.store_version("4.4.0");
 
     assert_eq!(applies(&case.work(DAY)), []);
 

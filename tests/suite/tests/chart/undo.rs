@@ -245,7 +245,7 @@ async fn a_loan_does_not_hide_that_the_guard_refuses_the_rollback() -> Result<()
     ensure!(said.contains("such as helmGuard=deny"), "{said}");
 
     let forgotten = story.helm("upgrade web CHART --force-conflicts").await?;
-    ensure!(forgotten.stderr.contains("Helm must not change it"), "{forgotten:?}");
+    ensure!(forgotten.stderr.contains("helm-guard"), "{forgotten:?}");
     story.update("1.0.2").await
 }
 

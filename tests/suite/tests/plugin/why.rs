@@ -93,7 +93,7 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
     has(&cli(&bed, &["status", "web"]).run().await.stdout, &["kubectl logs web-"])?;
     let why = cli(&bed, &["why", "web"]).run().await.stdout;
     has(&why, &["web is set to 1.1.0", "Only pods of 1.0.0 are ready."])?;
-    has(&cli(&bed, &["status"]).run().await.stdout, &["web:1.0.0 ", "v1.1.0+crash-loop"])?;
+    has(&cli(&bed, &["status"]).run().await.stdout, &["web:1.0.0 ", "1.1.0_crash-loop"])?;
     bed.annotate("web", "deadline", "8s".into()).await?;
     shown(&bed, "Blocked: its rollout failed", "--allow v1.1.0+crash-loop").await?;
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;

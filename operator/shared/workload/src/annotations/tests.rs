@@ -358,6 +358,15 @@ fn unknown_annotation_names_are_reported_and_hinder_nothing() {
 }
 
 #[test]
+fn a_misspelt_name_is_reported_beside_the_problem_that_it_causes() {
+    let found = problems(&[("repo", "oci://ghcr.io/acme/web"), ("rnage", "^1"), ("colour", "red")]);
+
+    let [cause, misspelt] = &found[..] else { panic!("{found:?}") };
+    assert!(cause.to_string().contains("set belay.dev/range"), "{cause}");
+    assert_eq!(misspelt.to_string(), "belay.dev/rnage: it is unknown; is belay.dev/range meant?");
+}
+
+#[test]
 fn another_prefix_has_annotations_of_its_own() {
     let annotations = BTreeMap::from([
         ("release.example.com/repo".to_owned(), "acme/web".to_owned()),
