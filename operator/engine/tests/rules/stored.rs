@@ -173,6 +173,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::comparison(sample!("528336a"))]
 #[case::deploy(sample!("5fa56b3"))]
 #[case::chosen(sample!("2aa558d"))]
+#[case::previews(sample!("abb7678"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -249,6 +250,22 @@ fn after_an_upgrade_only_the_next_release_is_deployed(#[case] sample: Sample, #[
     case.publish("v4.9.0");
     let image = case.store_version("4.9.0");
     case.work(HOUR);
+
+    assert_eq!(case.live(), image);
+}
+
+#[rstest]
+#[case::a_chosen_preview("preview", "1.2.0")]
+#[case::after_a_miscounted_ticket("ticket", "1.0.2")]
+fn after_an_upgrade_only_the_next_tag_is_deployed(#[case] name: &str, #[case] next: &str) {
+    let mut case = sample!("abb7678").case(name);
+    let running = case.live();
+    case.registry.retain(|image, _| image.contains(name));
+    case.list_for(HOUR);
+    assert_eq!(case.live(), running);
+
+    let image = case.store_version(next);
+    case.list_for(HOUR);
 
     assert_eq!(case.live(), image);
 }
