@@ -194,14 +194,19 @@ impl Registry {
         }
     }
 
-    /// Sends one request, without checks, retries or redirects.
+    /// Sends one request, without checks or redirects.
     async fn send(
         &self,
         request: &RegistryRequest<'_>,
         host: &str,
     ) -> Result<Reply, RegistryError> {
         let kind = request.kind;
-        let response = self.build_request(request).send().await;
+        let mut response = self.build_request(request).send().await;
+        // A server may close an idle connection just as a request is sent on it. A login is not
+        // repeated, because a wrong password must count only once.
+        if kind != RequestKind::Token && response.as_ref().is_err_and(is_connection_lost) {
+            response = self.build_request(request).send().await;
+        }
         let response = response.map_err(|error| transport_error(host, kind, error))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
 
@@ -256,6 +261,11 @@ impl Registry {
             RegistryAuth::Anonymous => builder,
         }
     }
+}
+
+/// Whether an open connection has ended before the response began.
+fn is_connection_lost(error: &reqwest::Error) -> bool {
+    error.is_request() && !error.is_connect() && !error.is_timeout()
 }
 
 /// Pauses the host after a refusal, and returns whether to repeat the request. `waited` adds up the

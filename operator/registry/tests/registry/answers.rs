@@ -9,6 +9,7 @@ use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use jiff::Timestamp;
 use rstest::rstest;
+use tokio::net::{TcpListener, TcpStream};
 
 use crate::fake::{
     Body, DIGEST, Fake, answer, basic, bob, demands, eve, found, full, trouble_word, word,
@@ -223,13 +224,42 @@ async fn a_registry_that_is_not_there_is_a_transport_failure() {
     let settings = fake.settings();
     let image = fake.image();
     let gone = {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         listener.local_addr().unwrap()
     };
     let hosts = belay_registry::HostPolicy::new([format!("http://{gone}").parse().unwrap()]);
     let client = Registry::new(RegistrySettings { hosts, ..settings }).unwrap();
     let image = image.on_mirror(&gone.to_string());
     assert_eq!(word(&client.head(&image, None).await), "transport");
+}
+
+#[rstest]
+#[case::once(1, &format!("found {DIGEST}"))]
+#[case::twice(2, "transport")]
+#[tokio::test]
+async fn a_request_is_repeated_once_if_the_server_closes_the_connection(
+    #[case] closed: usize,
+    #[case] expected: &str,
+) {
+    let fake = Fake::start(|_| found()).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let front = listener.local_addr().unwrap();
+    let behind = fake.address;
+    let server = tokio::spawn(async move {
+        for _ in 0..closed {
+            listener.accept().await.unwrap().0.readable().await.unwrap();
+        }
+        let (mut client, _) = listener.accept().await.unwrap();
+        let mut registry = TcpStream::connect(behind).await.unwrap();
+        tokio::io::copy_bidirectional(&mut client, &mut registry).await
+    });
+
+    let hosts = belay_registry::HostPolicy::new([format!("http://{front}").parse().unwrap()]);
+    let client = Registry::new(RegistrySettings { hosts, ..fake.settings() }).unwrap();
+    let image = fake.image().on_mirror(&front.to_string());
+
+    assert_eq!(word(&client.head(&image, None).await), expected);
+    server.abort();
 }
 
 #[rstest]
