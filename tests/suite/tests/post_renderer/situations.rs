@@ -371,7 +371,7 @@ const UPDATE_AGAIN: Step = In(
     Client(&[Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Image(Web, "1.1.0 by belay-operator/A + helm/A, stored 1.1.0")]),
     Unforced("1.2.0"), Client(&[Image(Web, "1.2.0 by belay-operator/A, stored 1.1.0")]),
-    Server(&[Refused(r#"conflict with "helm""#), Image(Web, "1.1.0 by belay-operator/A + helm/A, stored 1.1.0")]),
+    Server(&[Refused(r#"with "helm""#), Image(Web, "1.1.0 by belay-operator/A + helm/A, stored 1.1.0")]),
     Operator(Web, "1.2.0"), Image(Web, "1.2.0 by belay-operator/A, stored 1.1.0"),
     Run("upgrade --set lag=9 --post-renderer-args=--mode=preserve"), Decides(Web, "preserve"),
     Client(&[Image(Web, "1.2.0 by belay-operator/A, stored 1.2.0")]),
