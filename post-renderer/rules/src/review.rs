@@ -212,7 +212,8 @@ impl<'a> Chart<'a> {
                 // the limit on a kind, and the fix for that makes no sense without it.
                 messages.add_hint(workload, fix);
             } else if fixes_skew || !known_causes.contains(&hint.cause()) {
-                messages.add_hint(workload, &format!("{problem}. {fix}"));
+                let full_stop = if problem.ends_with('?') { "" } else { "." };
+                messages.add_hint(workload, &format!("{problem}{full_stop} {fix}"));
             }
         }
         messages.by_main_workload.into_values().collect()
@@ -516,6 +517,7 @@ mod tests {
         let advice = review.build_advice(&[], Vec::new(), Vec::new);
         assert_eq!(advice.len(), expected.len(), "{advice:#?}");
         assert!(advice.iter().all(|advice| !advice.is_harmful), "{advice:#?}");
+        assert!(advice.iter().all(|advice| !advice.sentence.contains("?.")), "{advice:#?}");
         let earlier = chart.replace("4.0", "3.9").replace("hook schema", "hook schema-39");
         assert_eq!(review.build_advice(&[], Vec::new(), || workloads(&earlier)), []);
     }

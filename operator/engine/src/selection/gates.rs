@@ -145,6 +145,10 @@ impl Gates<'_> {
         if candidate.release.draft {
             return Some(GateRefusal::new(Gate::Draft, "the release is a draft"));
         }
+        // This comes first, because a chosen tag need not have the form that the target follows.
+        if self.context.chosen.is_some_and(|chosen| candidate.release.tag == chosen.tag) {
+            return Some(GateRefusal::new(Gate::Lower, "it runs"));
+        }
 
         self.check_mismatch(candidate)
             .or_else(|| refusal_at(Gate::Prerelease, self.check_prerelease(candidate)))
@@ -217,7 +221,6 @@ impl Gates<'_> {
             || (candidate.image_tag.is_some()
                 && candidate.image_tag.as_deref() == self.context.running.image_tag);
         match self.context.chosen {
-            Some(chosen) if candidate.release.tag == chosen.tag => return Some(lower("it runs")),
             Some(chosen) if chosen.is_preview && self.is_release_of_running(candidate) => {
                 return None;
             }

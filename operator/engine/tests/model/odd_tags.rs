@@ -72,6 +72,20 @@ fn two_releases_follow_a_ticket_or_a_date(
     }
 }
 
+#[rstest]
+fn a_chosen_tag_of_another_form_is_not_called_skipped_while_it_runs(
+    #[values("1.0.0-hotfix", "1.1.0-pr12")] tag: &str,
+) {
+    let mut shop = group();
+    shop.annotate("range", Some("^1"));
+    shop.publish(tag);
+    shop.choose(tag);
+
+    let candidates = &shop.members[0].target().unwrap().status.candidates;
+    let running = candidates.iter().find(|candidate| candidate.tag == tag).unwrap();
+    assert_eq!(running.message.as_deref(), Some("it runs"));
+}
+
 #[test]
 fn a_migration_runs_although_its_template_has_a_ticket() {
     let mut shop = group();
