@@ -22,6 +22,12 @@ impl Story {
         Ok(())
     }
 
+    /// `belay` lends no image during a rollout. The target's status does not show its end, because
+    /// it lags behind a repair, and because a rollback does not wait for the old pods to go.
+    async fn finishes_its_rollout(&self) -> Result<()> {
+        self.kubectl("rollout status deploy/web --timeout=2m").await.map(drop)
+    }
+
     async fn blocks(&self, tag: &str) -> Result<()> {
         let look = || async {
             let blocked = target(&self.bed, "web").await?.blocked;
@@ -132,6 +138,7 @@ async fn helm_4_undoes_an_upgrade_without_a_flag(#[case] hook: &str) -> Result<(
         story.has_motd("first").await?;
     }
 
+    story.finishes_its_rollout().await?;
     let failed = story.helm(&format!("{upgrade},fails=post-upgrade --atomic")).await?;
     ensure!(failed.stderr.contains("has been rolled back"), "{failed:?}");
     story.rests_on("1.0.2").await?;
@@ -182,6 +189,7 @@ async fn a_lent_image_is_explained_updated_and_left_like_any_other() -> Result<(
     for _ in 0..2 {
         story.says(lend).await?;
         story.plugin("rollback web --yes --wait").await?;
+        story.finishes_its_rollout().await?;
     }
     story.runs("1.0.0").await?;
 
