@@ -71,6 +71,19 @@ async fn the_shim_offers_releases_in_every_spelling_of_a_flag() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_version_that_has_never_run_is_not_offered_for_a_rollback() -> Result<()> {
+    let scene = Scene::new("never-run").await?;
+    healthy(&scene).await?;
+    scene.release("web", "2.0.0", json!({})).await?;
+    let shell = scene.shell()?;
+
+    offers(&shell, &["__complete", "history", "web", "--diff", ""], "2.0.0\t").await?;
+    let answer = offers(&shell, &["__complete", "rollback", "web", "--to", ""], "1.9.1\t").await?;
+    ensure!(!answer.contains("2.0.0"), "{answer}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_server_that_says_nothing_keeps_nobody_waiting() -> Result<()> {
     let scene = Scene::new("patient").await?;
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await?;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::target::Gate;
+use belay_engine::history::last_activation;
 use clap::{Arg, CommandFactory as _, ValueHint};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::ListParams};
@@ -25,6 +26,8 @@ pub(super) enum NameKind {
     Target,
     /// A Release of this target, by its tag or its name.
     Release(String),
+    /// A Release that this target could roll back to, by its tag or its name.
+    Destination(String),
     /// A tag of this target.
     Tag(String),
     /// A newer version of this target that the operator has seen.
@@ -125,7 +128,8 @@ fn kind_after_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
         "--cluster" => Some(NameKind::Kubeconfig(KubeconfigEntry::Cluster)),
         "--user" => Some(NameKind::Kubeconfig(KubeconfigEntry::User)),
         "-n" | "--namespace" => Some(NameKind::Namespace),
-        "--to" | "--diff" => target.map(NameKind::Release),
+        "--to" => target.map(NameKind::Destination),
+        "--diff" => target.map(NameKind::Release),
         "--allow" => target.map(NameKind::Tag),
         "--expect" => target.map(NameKind::Manager),
         _ => None,
@@ -180,10 +184,9 @@ pub(super) async fn list(kind: &NameKind, cluster: &Cluster) -> Vec<Completion> 
         NameKind::Kubeconfig(_) => Vec::new(),
         NameKind::Namespace => list_namespaces(cluster).await,
         NameKind::Target => list_targets(cluster).await,
-        NameKind::Release(target) => {
-            list_releases(cluster, target, |entry| vec![entry.tag, entry.name]).await
+        NameKind::Release(target) | NameKind::Destination(target) | NameKind::Tag(target) => {
+            list_releases(cluster, target, kind).await
         }
-        NameKind::Tag(target) => list_releases(cluster, target, |entry| vec![entry.tag]).await,
         NameKind::Candidate(target) => list_candidates(cluster, target).await,
         NameKind::Manager(target) => list_managers(cluster, target).await,
     }
@@ -215,21 +218,24 @@ async fn list_targets(cluster: &Cluster) -> Vec<Completion> {
     candidates
 }
 
-/// Lists a target's Releases. `words_for` chooses the words that stand for each.
-async fn list_releases(
-    cluster: &Cluster,
-    target: &str,
-    words_for: fn(history::HistoryEntry) -> Vec<String>,
-) -> Vec<Completion> {
+async fn list_releases(cluster: &Cluster, target: &str, kind: &NameKind) -> Vec<Completion> {
     let parts = SnapshotParts { releases: true, ..SnapshotParts::default() };
     let snapshot = cluster.read_snapshot(&cluster.namespace, target, parts).await;
-    let releases: Vec<_> = snapshot.releases.values().collect();
+    let mut releases: Vec<_> = snapshot.releases.values().collect();
+
+    // A workload that Belay follows cannot roll back to a Release that has never been active. A
+    // target that a pipeline deploys can.
+    let is_followed = snapshot.target().is_some();
+    if matches!(kind, NameKind::Destination(_)) && is_followed {
+        releases.retain(|release| last_activation(release).is_some());
+    }
 
     let mut candidates = Vec::new();
     for entry in history::entries(&releases, &[]) {
         let description = Some(format!("{}, {}", entry.image, entry.status));
-        for value in words_for(entry) {
-            candidates.push(Completion { value, description: description.clone() });
+        candidates.push(Completion { value: entry.tag, description: description.clone() });
+        if !matches!(kind, NameKind::Tag(_)) {
+            candidates.push(Completion { value: entry.name, description });
         }
     }
     candidates
@@ -275,8 +281,8 @@ mod tests {
     #[case("-n shop status", "", Some((NameKind::Target, "", "")))]
     #[case("status web", "", None)]
     #[case("rollback web", "", Some((NameKind::Target, "", "")))]
-    #[case("rollback web --to", "web-", Some((NameKind::Release("web".to_owned()), "web-", "")))]
-    #[case("rollback web", "--to=w", Some((NameKind::Release("web".to_owned()), "w", "--to=")))]
+    #[case("rollback web --to", "w", Some((NameKind::Destination("web".to_owned()), "w", "")))]
+    #[case("history web", "--diff=w", Some((NameKind::Release("web".to_owned()), "w", "--diff=")))]
     #[case("hold web", "1", Some((NameKind::Tag("web".to_owned()), "1", "")))]
     #[case("deploy web", "1", Some((NameKind::Candidate("web".to_owned()), "1", "")))]
     #[case("status -n", "sh", Some((NameKind::Namespace, "sh", "")))]
