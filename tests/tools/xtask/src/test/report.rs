@@ -43,7 +43,8 @@ pub(super) fn summary(jobs: &[Finished]) {
 /// Which groups have passed on the present files, in this run or an earlier one, and which have not.
 pub(super) fn progress(passed: &BTreeMap<Group, Duration>, record: &Path) {
     if !passed.is_empty() {
-        let groups = passed.iter().map(|(group, time)| format!("{} ({time:?})", group.name()));
+        let groups =
+            passed.iter().map(|(group, time)| format!("{} ({}s)", group.name(), time.as_secs()));
         println!("passed on these files: {}", groups.collect::<Vec<_>>().join(", "));
         println!("  recorded in {}", record.display());
     }
