@@ -31,3 +31,4 @@ mod freeze;
 mod identity;
 mod plan;
 mod target;
+mod unchanged;

@@ -94,6 +94,12 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
     let why = cli(&bed, &["why", "web"]).run().await.stdout;
     has(&why, &["web is set to 1.1.0", "Only pods of 1.0.0 are ready."])?;
     has(&cli(&bed, &["status"]).run().await.stdout, &["web:1.0.0 ", "1.1.0_crash-loop"])?;
+    for verb in [&["deploy", "web"][..], &["rollback", "web", "--to"]] {
+        let again = cli(&bed, &[verb, &["v1.1.0+crash-loop", "--yes"]].concat()).run().await;
+        let said = format!("{}{}", again.stdout, again.stderr);
+        has(&said, &["web is already set to ", "but only pods of 1.0.0 are ready"])?;
+        again.ok()?;
+    }
     bed.annotate("web", "deadline", "8s".into()).await?;
     shown(&bed, "Blocked: its rollout failed", "--allow v1.1.0+crash-loop").await?;
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;

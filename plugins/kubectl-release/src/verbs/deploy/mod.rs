@@ -18,6 +18,7 @@ use super::{
     hold::HOLD_WITHOUT_TAG,
     plan::{Prompt, confirm_plan},
     target::Target,
+    unchanged,
 };
 use crate::{
     Error, Exit, Session,
@@ -173,7 +174,7 @@ async fn report_unchanged(
     args: &DeployArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    session.out.print_note(format!("unchanged: {} already runs {}", args.name, args.tag))?;
+    session.out.print_note(unchanged::describe(target, &args.tag).await)?;
     let dry_run = args.change.dry_run;
     if args.hold {
         let held =

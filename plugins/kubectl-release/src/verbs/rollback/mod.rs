@@ -14,6 +14,7 @@ use super::{
     change::{dry_run_suffix, handle_target_result, print_result, warn_of_outages},
     plan::{Prompt, confirm_plan, row},
     target::{Target, TargetRef},
+    unchanged,
 };
 use crate::{
     Error, Exit, Session,
@@ -148,7 +149,7 @@ async fn roll_back(
                 .await;
         }
         Err(RollbackPreviewError::Unchanged(tag)) => {
-            print_outcome(unchanged_message(name, &tag), args, session)?;
+            print_outcome(unchanged::describe(&target, &tag).await, args, session)?;
             if args.hold {
                 hold_at(&target, &tag, args, session).await?;
             }
@@ -271,7 +272,7 @@ async fn roll_back_pipeline(
     let plan = match pipeline::preview_rollback(target.snapshot, prefix, request) {
         Ok(plan) => plan,
         Err(RollbackPreviewError::Unchanged(tag)) => {
-            print_outcome(unchanged_message(name, &tag), &args, session)?;
+            print_outcome(unchanged::already_runs(name, &tag), &args, session)?;
             return Ok(Exit::Done);
         }
         Err(error) => return Err(plan_error(target, error)),
@@ -328,10 +329,6 @@ fn print_outcome(
         Some(_) => session.out.print_note(line)?,
     }
     Ok(())
-}
-
-fn unchanged_message(name: &str, tag: &str) -> String {
-    format!("unchanged: {name} already runs {tag}")
 }
 
 fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
