@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Makes a bare repository of the work tree. The same files give the same commit, which cargo does
-/// not compile again.
+/// not check out again.
 async fn publish(bare: &Path) -> Result<()> {
     const COMMANDS: &str =
         "git init --bare; git --work-tree=. add --all; git --work-tree=. commit -qm Snapshot";
@@ -36,6 +36,11 @@ async fn cargo_installs_both_programs_for_both_helms() -> Result<()> {
     let _lock = cache.lock_of("git-install")?;
     let kept = cache.root().join("git-install");
     publish(&kept.join("belay.git")).await?;
+
+    // Cargo would mistake an earlier commit's crates for this one's, so only dependencies are kept.
+    let mut clean = Command::new("cargo");
+    clean.args(["clean", "--workspace", "--target-dir"]).arg(kept.join("target"));
+    ok(clean.current_dir(belay_dist::root())).await?;
 
     let commands = documented("cargo install")?;
     let (install, register) = commands.split_once('\n').context("the guide has one command")?;
