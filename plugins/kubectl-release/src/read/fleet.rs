@@ -149,7 +149,7 @@ impl Cluster {
 
     /// Reads which versions serve, for the targets whose workload may name another one.
     pub async fn read_serving(&self, fleet: &mut Fleet, prefix: Option<&AnnotationPrefix>) {
-        let parts = SnapshotParts { replica_sets: true, pods: true, ..SnapshotParts::default() };
+        let parts = SnapshotParts { pods: true, ..SnapshotParts::default() };
         let mut reads = Vec::new();
         for listed in &mut fleet.targets {
             let is_unsettled = TargetSummary::from_status(listed.status()).is_unsettled();

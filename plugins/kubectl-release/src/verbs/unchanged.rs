@@ -23,7 +23,7 @@ pub(super) async fn describe(target: &Target, tag: &str) -> String {
         return already_runs(name, tag);
     }
 
-    let parts = SnapshotParts { pods: true, replica_sets: true, ..SnapshotParts::default() };
+    let parts = SnapshotParts { pods: true, ..SnapshotParts::default() };
     let with_pods = cluster.read_snapshot(&snapshot.namespace, name, parts).await;
     if with_pods.pods.value().is_none() {
         return already_set;
