@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{Fingerprint, Group, MemberSummary, Peer};
 use crate::{
-    annotations::TargetSettings,
+    annotations::{AGREED_SETTINGS, TargetSettings},
     approval::{Approved, Rejected},
     history::{group_update, tag},
     migration::job_name,
@@ -149,18 +149,7 @@ struct Disagreement<'a> {
 fn find_disagreement<'a>(members: &[ValidMember<'a>]) -> Option<Disagreement<'a>> {
     let first = members.first()?.settings;
     for ValidMember { settings: other, .. } in members {
-        // These annotations decide which version a member chooses.
-        let agreement = [
-            (AnnotationKey::Repo, other.repo == first.repo),
-            (AnnotationKey::Mode, other.is_manual == first.is_manual),
-            (AnnotationKey::Range, other.range == first.range),
-            (AnnotationKey::Prereleases, other.prereleases == first.prereleases),
-            (AnnotationKey::TagPattern, other.tag_pattern == first.tag_pattern),
-            (AnnotationKey::MinAge, other.min_age == first.min_age),
-            (AnnotationKey::Approval, other.approval == first.approval),
-            (AnnotationKey::Window, other.window == first.window),
-        ];
-        if let Some((key, _)) = agreement.into_iter().find(|(_, is_same)| !is_same) {
+        if let Some(key) = AGREED_SETTINGS.into_iter().find(|key| !other.agrees_with(first, *key)) {
             return Some(Disagreement { left: first, right: other, key });
         }
     }

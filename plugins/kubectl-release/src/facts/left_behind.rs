@@ -10,7 +10,7 @@ use std::{
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
-    annotations::target_name,
+    annotations::{AGREED_SETTINGS, target_name},
     history::{images, last_activation},
     image::ImageRef,
     workload::{WorkloadKind, WorkloadObject},
@@ -24,8 +24,8 @@ pub struct Neighbour {
     kind_and_name: String,
     /// The name of its target, or `None` if it is not followed.
     target: Option<String>,
-    repo: Option<String>,
-    range: Option<String>,
+    /// Those of its settings on which the members of a group must agree.
+    settings: Vec<(AnnotationKey, String)>,
     group: Option<String>,
     images: Vec<ImageRef>,
 }
@@ -54,10 +54,11 @@ impl Neighbour {
 
         let name = object.name_any();
         let annotations = object.annotations();
-        let repo = annotations.get(&prefix.key(AnnotationKey::Repo)).cloned();
-        let range = annotations.get(&prefix.key(AnnotationKey::Range)).cloned();
-        let group = annotations.get(&prefix.key(AnnotationKey::Group)).cloned();
-        let target = if repo.is_some() {
+        let value_of = |key| annotations.get(&prefix.key(key)).cloned();
+        let settings =
+            AGREED_SETTINGS.into_iter().filter_map(|key| Some((key, value_of(key)?))).collect();
+        let group = value_of(AnnotationKey::Group);
+        let target = if value_of(AnnotationKey::Repo).is_some() {
             target_name(prefix, kind.as_str(), &name, annotations)
         } else {
             None
@@ -69,11 +70,15 @@ impl Neighbour {
         Some(Self {
             kind_and_name: format!("{}/{name}", kind.as_str().to_lowercase()),
             target: target.map(|target| target.to_string()),
-            repo,
-            range,
+            settings,
             group,
             images: images.collect(),
         })
+    }
+
+    fn setting(&self, key: AnnotationKey) -> Option<&str> {
+        let (_, value) = self.settings.iter().find(|(own, _)| *own == key)?;
+        Some(value)
     }
 
     /// Returns the tag that the workload runs in place of `image`. Returns `None` if it also runs
@@ -215,9 +220,11 @@ fn moved_on_from<'a>(
 /// because the group reports on them. A target with another range differs on purpose.
 fn should_agree(target: &Neighbour, other: &Neighbour) -> bool {
     let is_member = other.target.is_some() && other.group.is_some() && other.group == target.group;
+    let has_same_range =
+        other.setting(AnnotationKey::Range) == target.setting(AnnotationKey::Range);
     target.kind_and_name != other.kind_and_name
         && !is_member
-        && (other.target.is_none() || other.range == target.range)
+        && (other.target.is_none() || has_same_range)
 }
 
 /// Says how to keep two workloads on one version.
@@ -225,14 +232,16 @@ fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> S
     let group_key = prefix.key(AnnotationKey::Group);
     // If neither is in a group yet, any name will do.
     let group = target.group.as_deref().or(other.group.as_deref()).unwrap_or("app");
-    let advice = format!("to keep them on one version, give both {group_key}: {group}");
+    let mut advice = format!("to keep them on one version, give both {group_key}: {group}");
 
-    if other.repo.is_none()
-        && let Some(repo) = &target.repo
-    {
-        let repo_key = prefix.key(AnnotationKey::Repo);
-        let range = if target.range.is_some() { " and the same range" } else { "" };
-        return format!("{advice}, and {} {repo_key}: {repo}{range}", other.kind_and_name);
+    // Each gets the settings that only the other has. Where they differ, the target's value wins.
+    let for_other = target.settings.iter().filter(|setting| !other.settings.contains(setting));
+    let for_target = other.settings.iter().filter(|(key, _)| target.setting(*key).is_none());
+    let additions = [(other, Vec::from_iter(for_other)), (target, Vec::from_iter(for_target))];
+    for (workload, settings) in additions.iter().filter(|(_, settings)| !settings.is_empty()) {
+        let lines = settings.iter().map(|(key, value)| format!("{}: {value}", prefix.key(*key)));
+        let lines = Vec::from_iter(lines).join(", ");
+        advice = format!("{advice}, and {} {lines}", workload.kind_and_name);
     }
     advice
 }
@@ -322,6 +331,33 @@ mod tests {
                             one version, give both belay.dev/group: pay";
             assert!(note.text.starts_with(expected), "{note}");
         }
+    }
+
+    #[rstest]
+    #[case::not_followed(
+        json!({}),
+        "cronjob/tidy belay.dev/repo: acme/api, belay.dev/mode: manual, belay.dev/min-age: 1h"
+    )]
+    #[case::followed_in_another_way(
+        json!({ "belay.dev/repo": "acme/api", "belay.dev/approval": "all" }),
+        "cronjob/tidy belay.dev/mode: manual, belay.dev/min-age: 1h, and deployment/api \
+         belay.dev/approval: all"
+    )]
+    fn the_advice_names_every_setting_on_which_a_group_must_agree(
+        #[case] annotations: Value,
+        #[case] expected: &str,
+    ) {
+        let followed = json!({
+            "belay.dev/repo": "acme/api", "belay.dev/mode": "manual", "belay.dev/min-age": "1h",
+            "belay.dev/bake": "1m",
+        });
+        let api = workload(WorkloadKind::Deployment, "api", "r.io/api:3.1", json!({}), &followed);
+        let tidy = workload(WorkloadKind::CronJob, "tidy", "r.io/api:3.0", json!({}), &annotations);
+
+        assert_eq!(
+            advice(&api.unwrap(), &tidy.unwrap(), &AnnotationPrefix::default()),
+            format!("to keep them on one version, give both belay.dev/group: app, and {expected}")
+        );
     }
 
     #[test]

@@ -9,7 +9,10 @@ use std::collections::BTreeSet;
 
 use belay_api::annotations::AnnotationKey;
 use belay_workload::{
-    LiveContainer, WorkloadKind, annotations::Source, image::ImageRef, version::Version,
+    LiveContainer, WorkloadKind,
+    annotations::{AGREED_SETTINGS, Source},
+    image::ImageRef,
+    version::Version,
 };
 
 use super::{Hint, Topic, describe_kind_limit, followed_image};
@@ -18,17 +21,6 @@ use crate::{
     kept::KeptImage,
     parse_image,
 };
-
-/// The settings in which the members of a group must agree.
-const AGREED_SETTINGS: [AnnotationKey; 7] = [
-    AnnotationKey::Repo,
-    AnnotationKey::Range,
-    AnnotationKey::Prereleases,
-    AnnotationKey::TagPattern,
-    AnnotationKey::MinAge,
-    AnnotationKey::Approval,
-    AnnotationKey::Window,
-];
 
 /// The further settings that a workload takes from the one that is already followed.
 const INHERITED_SETTINGS: [AnnotationKey; 3] =

@@ -51,6 +51,19 @@ pub const OWN_ANNOTATIONS: [AnnotationKey; 7] = [
     AnnotationKey::Deploy,
 ];
 
+/// The settings on which the members of a group must agree, because they decide which version a
+/// member chooses. [`TargetSettings::agrees_with`] compares them.
+pub const AGREED_SETTINGS: [AnnotationKey; 8] = [
+    AnnotationKey::Repo,
+    AnnotationKey::Mode,
+    AnnotationKey::Range,
+    AnnotationKey::Prereleases,
+    AnnotationKey::TagPattern,
+    AnnotationKey::MinAge,
+    AnnotationKey::Approval,
+    AnnotationKey::Window,
+];
+
 /// Whether users write the annotation of this name on a workload. An unknown name counts too, so
 /// that the operator can report a misspelt `approval`.
 pub fn is_setting(name: &str) -> bool {

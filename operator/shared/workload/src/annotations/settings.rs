@@ -2,7 +2,7 @@
 
 use belay_api::{
     Duration, TargetName,
-    annotations::{Approval, ImageCheck, Mode, OnFailure, PauseMode},
+    annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
 
 use super::{Adopt, AnnotationProblem, Source, Windows};
@@ -86,6 +86,22 @@ impl TargetSettings {
         self.min_age = Duration::default();
         self.approval = None;
         self.window = None;
+    }
+
+    /// Whether two members of a group agree on one of the
+    /// [`AGREED_SETTINGS`](super::AGREED_SETTINGS). They may differ in any other.
+    pub fn agrees_with(&self, other: &Self, key: AnnotationKey) -> bool {
+        match key {
+            AnnotationKey::Repo => self.repo == other.repo,
+            AnnotationKey::Mode => self.is_manual == other.is_manual,
+            AnnotationKey::Range => self.range == other.range,
+            AnnotationKey::Prereleases => self.prereleases == other.prereleases,
+            AnnotationKey::TagPattern => self.tag_pattern == other.tag_pattern,
+            AnnotationKey::MinAge => self.min_age == other.min_age,
+            AnnotationKey::Approval => self.approval == other.approval,
+            AnnotationKey::Window => self.window == other.window,
+            _ => true,
+        }
     }
 
     /// Whether an update may be stored as a Release long before it starts. That happens while it
