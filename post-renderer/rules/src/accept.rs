@@ -110,32 +110,38 @@ pub fn decide(
         decision => decision.image()?,
     };
 
-    // The operator may have added a digest to the chart's tag. That is still the chart's version,
-    // so there is nothing to accept.
-    if verdict.is_accepted || chart == running || is_pinned(chart, running) {
+    let is_covered = match &settings.accept_image {
+        AcceptImage::No => false,
+        AcceptImage::Unnamed => true,
+        AcceptImage::Named(values) => values.iter().any(|value| names_workload(value, kind, name)),
+    };
+    if verdict.is_accepted || !is_covered {
         return None;
     }
 
-    match &settings.accept_image {
-        AcceptImage::No => return None,
-        AcceptImage::Named(values)
-            if !values.iter().any(|value| names_workload(value, kind, name)) =>
-        {
-            return None;
+    // The operator may have added a digest to the chart's tag. That is still the chart's version,
+    // so there is nothing to accept. Helm's revision needs the image all the same: once a later
+    // upgrade has accepted another one, a rollback to a revision without an image would fail.
+    if chart == running || is_pinned(chart, running) {
+        if let ImageDecision::Strip { image } = &verdict.decision {
+            let decision = ImageDecision::Preserve { image: image.clone() };
+            *verdict =
+                ImageVerdict::new(question, decision, "--accept-image keeps it in the revision");
         }
-        AcceptImage::Named(_) => {}
-        AcceptImage::Unnamed => {
-            if settings.has_several_images && !is_meant(running) {
-                // If the verdict lets the chart's image pass anyway, nothing is kept, and so there
-                // is no hint.
-                let kept = verdict.decision.image()?;
-                return Some(format!(
-                    "{kind} {namespace}/{name} stays on {kept}, because this upgrade gives it no \
-                     new version. To run the chart's {chart}, upgrade with `{}`",
-                    accept_option(name)
-                ));
-            }
-        }
+        return None;
+    }
+
+    let may_mean_another =
+        settings.accept_image == AcceptImage::Unnamed && settings.has_several_images;
+    if may_mean_another && !is_meant(running) {
+        // If the verdict lets the chart's image pass anyway, nothing is kept, and so there is no
+        // hint.
+        let kept = verdict.decision.image()?;
+        return Some(format!(
+            "{kind} {namespace}/{name} stays on {kept}, because this upgrade gives it no new \
+             version. To run the chart's {chart}, upgrade with `{}`",
+            accept_option(name)
+        ));
     }
 
     let reason = format!("--accept-image lets it replace {running}");
@@ -155,6 +161,20 @@ mod tests {
 
     fn of(value: &str) -> AcceptImage {
         AcceptImage::Named(vec![value.to_owned()])
+    }
+
+    fn question(chart: &str) -> ImageQuestion<'_> {
+        ImageQuestion {
+            kind: "Deployment",
+            namespace: "shop",
+            name: "till",
+            container: "app",
+            role: Role::Workload,
+            chart_image: Some(chart),
+            has_image: true,
+            chart_annotation: None,
+            live: LiveState::NotFound,
+        }
     }
 
     /// The Deployment `till` runs 4.2.0.
@@ -183,17 +203,7 @@ mod tests {
         #[case] is_accepted: bool,
     ) {
         let chart = format!("till:{tag}");
-        let question = ImageQuestion {
-            kind: "Deployment",
-            namespace: "shop",
-            name: "till",
-            container: "app",
-            role: Role::Workload,
-            chart_image: Some(&chart),
-            has_image: true,
-            chart_annotation: None,
-            live: LiveState::NotFound,
-        };
+        let question = question(&chart);
         let kept = ImageDecision::Preserve { image: "till:4.2.0".to_owned() };
         let mut verdict = ImageVerdict::new(&question, kept, "followed by Belay");
         let settings = Settings { accept_image, has_several_images, ..Settings::default() };
@@ -207,6 +217,25 @@ mod tests {
         assert_eq!(verdict.is_accepted, is_accepted);
         let needs_hint = !is_accepted && settings.accept_image == AcceptImage::Unnamed;
         assert_eq!(hint.is_some_and(|hint| hint.contains("--accept-image=till`")), needs_hint);
+    }
+
+    #[rstest]
+    #[case::named(of("till"), true)]
+    #[case::unnamed(AcceptImage::Unnamed, true)]
+    #[case::another_workload_is_named(of("scale"), false)]
+    fn the_revision_gets_an_image_that_the_operator_already_runs(
+        #[case] accept_image: AcceptImage,
+        #[case] is_stored: bool,
+    ) {
+        let question = question("till:4.2.0");
+        let stripped = ImageDecision::Strip { image: "till:4.2.0".to_owned() };
+        let mut verdict = ImageVerdict::new(&question, stripped, "followed by Belay");
+        let settings = Settings { accept_image, ..Settings::default() };
+
+        decide(&question, &mut verdict, Following::ByImage, |_| false, &settings);
+
+        assert_eq!(matches!(verdict.decision, ImageDecision::Preserve { .. }), is_stored);
+        assert!(!verdict.is_accepted);
     }
 
     /// Both workloads run 4.2. A tag has a `+` if this upgrade changes it.
