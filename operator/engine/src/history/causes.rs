@@ -15,7 +15,7 @@ use belay_api::{
 use serde::{Deserialize, Serialize};
 
 use super::{History, condition, tag, verdict};
-use crate::stored;
+use crate::{annotations::is_helm, stored};
 
 /// Why a run began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,6 +156,15 @@ impl History<'_> {
 /// Why the run began.
 pub fn began(release: &Release, run: &Activation) -> Began {
     Cause::from_run(release, run).began
+}
+
+/// Whether Helm wrote the image with which the run began.
+pub(crate) fn is_begun_by_helm(release: &Release, run: &Activation) -> bool {
+    match began(release, run) {
+        Began::Accepted | Began::AcceptedRepository | Began::Undone => true,
+        Began::Other => run.initiator.as_deref().is_some_and(is_helm),
+        Began::Update | Began::FirstPin | Began::Restore | Began::Repair | Began::Rollback => false,
+    }
 }
 
 /// The field manager whose change of the image ended the run, if any.

@@ -48,7 +48,7 @@ pub struct RolloutFacts {
 
 impl RolloutFacts {
     /// Whether the workload's controller has seen the last change, so that the status describes it.
-    pub(crate) fn is_observed(&self) -> bool {
+    pub fn is_observed(&self) -> bool {
         self.observed_generation >= self.generation
     }
 

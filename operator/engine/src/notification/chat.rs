@@ -49,7 +49,7 @@ impl Chat {
     /// Returns what is new in the events of one message.
     pub(super) fn hear(&mut self, events: &[Event]) -> Vec<Turn> {
         let mut turns = Vec::new();
-        for event in events {
+        for event in events.iter().filter(|event| !is_in_jobs_log(event)) {
             if let Some(setback) = self.setbacks.get_mut(&event.subject()) {
                 if setback.includes(event) {
                     turns.extend(setback.add(event));
@@ -114,6 +114,12 @@ impl Chat {
         news.is_told |= is_time;
         is_time
     }
+}
+
+/// Whether an event is only a step of a CI job, of which a chat hears the failure and the return.
+fn is_in_jobs_log(event: &Event) -> bool {
+    event.situation.is_left_to_job
+        && matches!(event.kind, EventKind::Crashing | EventKind::Restored)
 }
 
 /// Gives an event a line, unless the last line about its group says the same of another member.

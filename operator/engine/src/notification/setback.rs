@@ -44,6 +44,8 @@ fn abandoned_version(event: &Event) -> Option<&String> {
         EventKind::Failed if event.situation.is_about_destination => event.from.as_ref(),
         EventKind::Failed | EventKind::Blocked => event.to.as_ref(),
         EventKind::RolledBack | EventKind::RollbackFailed => event.from.as_ref(),
+        // A workload's first rollout fails without an event of its own.
+        EventKind::Stalled if event.situation.is_left_to_job => event.from.as_ref(),
         _ => None,
     }
 }
@@ -75,6 +77,7 @@ impl Setback {
         let is_first = !self.reports.contains(&(event.target.clone(), event.kind));
         let is_same_version = abandoned_version(event) == Some(&self.version);
         match event.kind {
+            EventKind::Resumed => event.situation.is_left_to_job && is_first,
             EventKind::Stalled => {
                 is_open
                     && is_first
@@ -102,6 +105,9 @@ impl Setback {
 
         match event.kind {
             EventKind::RolledBack => self.add_rollback(event),
+            EventKind::Resumed => return self.add_end(event),
+            // The failure's own line says all that this stall could.
+            EventKind::Stalled if event.situation.is_left_to_job && !is_first_event => {}
             EventKind::Stalled => self.get_stuck(event.clone()),
             _ if event.kind == EventKind::RollbackFailed
                 || event.situation.is_about_destination =>
@@ -133,6 +139,28 @@ impl Setback {
             self.stage = Stage::RolledBack;
             self.untold = self.first_rollback.take();
         }
+    }
+
+    /// Takes in the end of a failure that was left to a CI job. Helm returns all members at once,
+    /// so the first one speaks for the group. A later commit gets its line once it is healthy.
+    fn add_end(&mut self, event: &Event) -> Option<Turn> {
+        if self.stage == Stage::RolledBack {
+            return None;
+        }
+        let failure = self.tell();
+        self.stage = Stage::RolledBack;
+
+        let returned_to = event.situation.returned_to.clone().filter(|to| *to != self.version);
+        if returned_to.is_some() {
+            self.untold = Some(Event {
+                kind: EventKind::RolledBack,
+                from: Some(self.version.clone()),
+                to: returned_to,
+                from_label: None,
+                ..event.clone()
+            });
+        }
+        failure
     }
 
     fn get_stuck(&mut self, mut event: Event) {

@@ -20,6 +20,11 @@ pub struct Situation {
     pub is_about_destination: bool,
     /// Whether the event of a rollback or a stall should follow within moments.
     pub has_sequel: bool,
+    /// Whether the event is about the failure of a version that Helm has deployed in the mode
+    /// `manual`, or about the end of that failure. A CI job undoes such a version, and not Belay.
+    pub is_left_to_job: bool,
+    /// At the end of such a failure, the earlier version to which the target has returned.
+    pub returned_to: Option<String>,
     /// What a rollback's cause says besides the failure itself.
     pub remark: Option<String>,
 }

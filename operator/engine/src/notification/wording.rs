@@ -14,6 +14,9 @@ use crate::text;
 /// The longest value that is shown. It is longer than any command that an event suggests.
 const MAX_FIELD: usize = 1_000;
 
+const WAIT_FOR_JOB: &str = "unless the job that ran Helm undoes its upgrade, run `helm rollback` or \
+    push a fix";
+
 /// One line of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line {
@@ -49,12 +52,17 @@ impl Line {
         {
             sentences.push("Belay is rolling back".to_owned());
         }
-        if let Some((version, outlook)) = &turn.outlook {
+        let left_in_place = left_in_place(event);
+        let is_in_place = left_in_place.is_some();
+        if let Some(version) = left_in_place {
+            sentences.push(format!("{} is still in place", format_code(version)));
+        } else if let Some((version, outlook)) = &turn.outlook {
             sentences.push(describe_outlook(version, *outlook, event.timestamp));
         }
 
         let command = format_command(&event.next);
-        sentences.push(match &event.advice {
+        let advice = if is_in_place { Some(WAIT_FOR_JOB) } else { event.advice.as_deref() };
+        sentences.push(match advice {
             Some(advice) => format!("Next: {advice}. Details: {command}"),
             None => format!("Next: {command}"),
         });
@@ -79,6 +87,16 @@ impl fmt::Display for Line {
             Some(url) => write!(f, "{}. Release notes: {url}", self.text),
             None => f.write_str(&self.text),
         }
+    }
+}
+
+/// The version that has failed, if it stays until a CI job has undone its upgrade.
+fn left_in_place(event: &Event) -> Option<&str> {
+    match event.kind {
+        _ if !event.situation.is_left_to_job => None,
+        EventKind::Failed => event.to.as_deref(),
+        EventKind::Stalled => event.from.as_deref(),
+        _ => None,
     }
 }
 
@@ -151,6 +169,9 @@ fn describe_event(event: &Event) -> String {
         EventKind::Restored => format!("runs its version again{}", phrase(":", to)),
         EventKind::RolledBack => format!("was rolled back{from_to}"),
         EventKind::RollbackFailed => format!("could not be rolled back{from_to}"),
+        EventKind::Stalled if event.situation.is_left_to_job => {
+            format!("failed to roll out{}", phrase("", from))
+        }
         EventKind::Stalled if to.is_none() || from == to => {
             format!("is stalled{}", phrase(" at", from))
         }

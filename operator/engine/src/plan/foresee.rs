@@ -3,7 +3,7 @@
 //! The plugin shows these predictions before it writes anything. They use the operator's own rules,
 //! so the two cannot disagree.
 
-use belay_api::{Release, reasons::Rejection};
+use belay_api::{Release, annotations::Mode, reasons::Rejection};
 use jiff::Timestamp;
 
 use super::{
@@ -138,6 +138,40 @@ pub fn foresee_deploy(
         choice: Choice::new(&target, typed)?,
         wait: decide::why_in_flight(&target, &rollout).or(first_rollout),
     })
+}
+
+/// Whether Helm may deploy a version, as far as the operator's records tell.
+#[derive(Debug, PartialEq, Eq)]
+pub enum HelmForecast {
+    Clear,
+    /// These members of the group have blocked the version.
+    Blocked(Vec<String>),
+    /// Not even `--force` lets the version pass.
+    Refused(Refusal),
+    /// Why the operator cannot judge any version of the workload at present.
+    Unjudged(String),
+}
+
+/// Checks the tag `typed` before Helm deploys it.
+pub fn foresee_helm_deploy(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+    typed: &str,
+) -> HelmForecast {
+    let target = match Target::new(observed, settings, now) {
+        Ok(target) => target,
+        Err(why) => return HelmForecast::Unjudged(why.to_string()),
+    };
+    if target.settings.mode == Mode::Observe {
+        return HelmForecast::Unjudged("its mode is `observe`".to_owned());
+    }
+
+    match deploy::members_that_block(&target, typed) {
+        Ok(members) if members.is_empty() => HelmForecast::Clear,
+        Ok(members) => HelmForecast::Blocked(members),
+        Err(refusal) => HelmForecast::Refused(refusal),
+    }
 }
 
 /// Why the request with this `id` will not begin an update. `None` if it still may, or if a fact is

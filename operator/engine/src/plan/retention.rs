@@ -39,10 +39,7 @@ pub(super) fn delete_next(
     let tried_count =
         LazyCell::new(|| target.releases().filter(|release| was_tried(target, release)).count());
 
-    // Without its Release, applying an unchanged file again would look like a person's rollback.
-    let of_files = LazyCell::new(|| {
-        ["kubectl", CLIENT_SIDE_APPLY].map(|manager| target.release_of_file(manager))
-    });
+    let of_tools = LazyCell::new(|| last_written_by_tools(target));
     let requested = LazyCell::new(|| deploy::accepted_candidate(target));
 
     let is_needed = |release: &Release| {
@@ -51,7 +48,7 @@ pub(super) fn delete_next(
         (was_tried(target, release) && *tried_count <= releases_to_keep(limit))
             || upcoming_releases.iter().any(|upcoming| upcoming == name(release))
             || destinations.iter().flatten().any(|destination| is_same(destination, release))
-            || of_files.iter().flatten().any(|of_file| is_same(of_file, release))
+            || of_tools.iter().any(|of_tool| is_same(of_tool, release))
             || requested.as_ref().is_some_and(|requested| requested.tag == tag(release))
             || is_in_use(target, release)
     };
@@ -60,6 +57,19 @@ pub(super) fn delete_next(
             .cmp(&importance(target, &lineage, right))
             .then_with(|| target.by_age(left, right))
     })
+}
+
+/// The Releases of the images that deployment tools may write again. Without them, applying an
+/// unchanged file would look like a person's rollback, and an old commit like a new one.
+fn last_written_by_tools<'a>(target: &Target<'a>) -> Vec<&'a Release> {
+    let mut managers = vec!["kubectl", CLIENT_SIDE_APPLY];
+    if target.settings.is_manual {
+        let tools = target.deployment_tools();
+        managers.push("helm");
+        managers.extend(tools.migrate_from);
+        managers.extend(tools.take_over.iter().map(String::as_str));
+    }
+    managers.into_iter().filter_map(|manager| target.last_written_by(manager)).collect()
 }
 
 fn report_invalid_limit(limit: &ReleaseLimit, findings: &mut Findings) {

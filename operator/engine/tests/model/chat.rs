@@ -66,6 +66,15 @@ impl Channel {
     }
 }
 
+impl Namespace {
+    /// Closes the channel, and returns its messages.
+    pub(crate) fn read_chat(&mut self) -> String {
+        let mut channel = self.chat.take().unwrap();
+        channel.send_until(self.now());
+        channel.messages
+    }
+}
+
 fn set_up(world: &mut World) {
     world.annotate("bake", Some("120s"));
     world.deployment.rollouts.strategy = Some(Strategy::RollingUpdate);
@@ -154,10 +163,7 @@ fn each_turn_of_events_is_told_once(#[case] name: &str, #[case] story: fn(&mut N
         shop.chat = Some(Channel::default());
         story(&mut shop);
         shop.work(8 * HOUR).unwrap();
-
-        let mut channel = shop.chat.take().unwrap();
-        channel.send_until(shop.now());
-        channel.messages
+        shop.read_chat()
     });
 
     insta::assert_snapshot!(name, format!("One target:\n{single}\nA group:\n{group}"));

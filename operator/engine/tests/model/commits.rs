@@ -1,6 +1,8 @@
 //! A CI job deploys commits, which have no order of their own.
 
-use belay_engine::{deploy::RefusalKind, plan::Lookup, workload::WorkloadKind};
+use belay_engine::{
+    deploy::RefusalKind, observed::ReleaseLimit, plan::Lookup, workload::WorkloadKind,
+};
 use rstest::rstest;
 use serde_json::json;
 
@@ -10,17 +12,17 @@ use crate::{
     operator::Crash,
     rules::tag,
     scenarios::ready,
-    world::{REPOSITORY, World, at, image},
+    world::{REPOSITORY, World, at, image, value_mut},
 };
 
 /// In the order in which they were made. Some look like numbers, and not like rising ones.
-const COMMITS: [[&str; 5]; 3] = [
+pub(crate) const COMMITS: [[&str; 5]; 3] = [
     ["f41c9a2", "0b7e3d1", "9c2d4e8", "3a6f0b9", "71de5c4"],
     ["sha-8f3c1a2", "sha-9123456", "sha-1234567", "sha-7e12345", "sha-0d4b6aa"],
     ["main-e4f5a6b", "main-2b8c9d0", "main-c1d2e3f", "main-5a4b3c2", "main-0f9e8d7"],
 ];
 
-fn member(name: &str, kind: WorkloadKind, commit: &str) -> World {
+pub(crate) fn member(name: &str, kind: WorkloadKind, commit: &str) -> World {
     let mut world = World::new(3, false);
     world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
     world.deployment.kind = kind;
@@ -56,7 +58,7 @@ fn shop_with(commits: [&str; 5], is_group: bool) -> Namespace {
 }
 
 impl World {
-    fn blocked_tags(&self) -> Vec<&str> {
+    pub(crate) fn blocked_tags(&self) -> Vec<&str> {
         self.target().unwrap().status.blocked.iter().map(|block| block.from.as_str()).collect()
     }
 
@@ -139,6 +141,116 @@ fn an_old_job_cannot_downgrade(
         assert!(shop.members[0].why_refused().contains(running));
     }
     assert_eq!(shop.outcome_of(next, PLAIN), next);
+}
+
+#[rstest]
+fn a_commit_that_a_rollback_has_skipped_is_refused(
+    #[values(0, 1, 2)] style: usize,
+    #[values(false, true)] is_group: bool,
+) {
+    let commits @ [first, skipped, _, fix, next] = COMMITS[style];
+    let mut shop = shop_with(commits, is_group);
+    let destination = shop.members[0].name_of(first);
+    shop.members[0].request_rollback("by-hand", destination, false);
+    assert_eq!(shop.outcome(), first);
+
+    for (running, following) in [(first, fix), (fix, next)] {
+        assert_eq!(shop.outcome_of(skipped, PLAIN), running);
+        assert_eq!(shop.members[0].refusal(), Some(RefusalKind::Lower));
+        assert_eq!(shop.outcome_of(following, PLAIN), following);
+    }
+}
+
+#[rstest]
+fn a_new_commit_that_a_tool_writes_stays_and_its_old_one_is_repaired(
+    #[values(0, 1, 2)] style: usize,
+    #[values("helm", "kubectl-client-side-apply")] tool: &str,
+) {
+    let [first, second, third, deployed, last] = COMMITS[style];
+    let mut web = member("web", WorkloadKind::Deployment, "replaced");
+    web.write_image(tool, &image(first));
+    let mut shop = Namespace { members: vec![web], ..Namespace::default() };
+    for commit in COMMITS[style] {
+        shop.push_image(commit);
+    }
+    shop.work(200).unwrap();
+
+    for commit in [second, third] {
+        shop.members[0].write_image(tool, &image(commit));
+        assert_eq!(shop.outcome(), commit);
+        assert_eq!(ready(&shop.members[0]), "Ready");
+    }
+    assert_eq!(shop.outcome_of(deployed, PLAIN), deployed);
+    shop.work(2 * HOUR).unwrap();
+
+    shop.members[0].write_image(tool, &image(third));
+    assert_eq!(shop.outcome(), deployed);
+    shop.members[0].write_image(tool, &image(last));
+    assert_eq!(shop.outcome(), last);
+}
+
+/// Belay 0.4.0 may have deleted the Release of the commit that a job gives Helm for ever.
+#[rstest]
+fn helms_commit_is_repaired_however_many_have_followed(#[values(false, true)] is_deleted: bool) {
+    let commits @ [first, ..] = COMMITS[1];
+    let mut shop = shop_with(commits, false);
+    value_mut(&mut shop.members[0].observed.neighbours).release_limit =
+        ReleaseLimit::Set("2".to_owned());
+    for number in 0..6 {
+        let commit = format!("sha-c0ffee{number}");
+        shop.push_image(&commit);
+        assert_eq!(shop.outcome_of(&commit, PLAIN), commit);
+    }
+    shop.work(2 * HOUR).unwrap();
+    let web = &mut shop.members[0];
+    let kept: Vec<_> = web.releases().map(tag).collect();
+    assert!(kept.contains(&first) && !kept.contains(&commits[1]), "{kept:?}");
+
+    if is_deleted {
+        value_mut(&mut web.observed.releases).retain(|release| tag(release) != first);
+    }
+    web.write_image("helm", &image(first));
+
+    assert_eq!(shop.outcome(), "sha-c0ffee5");
+}
+
+#[rstest]
+fn allow_deploys_nothing_but_lets_one_more_job_pass(#[values(false, true)] is_group: bool) {
+    let commits @ [_, _, running, crashing, _] = COMMITS[1];
+    let mut shop = shop_with(commits, is_group);
+    shop.members[0].crashing.insert(image(crashing));
+    assert_eq!(shop.outcome_of(crashing, PLAIN), running);
+
+    shop.resume(0, Some(crashing));
+    assert_eq!(shop.outcome(), running);
+    assert_eq!(shop.members[0].rollbacks().len(), 1);
+    assert_eq!(shop.outcome_of(crashing, PLAIN), running);
+    assert_eq!(shop.members[0].rollbacks().len(), 2);
+
+    assert_eq!(shop.outcome_of(crashing, PLAIN), running);
+    assert_eq!(shop.members[0].refusal(), Some(RefusalKind::NeedsForce));
+}
+
+#[rstest]
+fn a_request_does_not_wait_for_a_rollout_of_new_values(#[values(false, true)] is_group: bool) {
+    let commits @ [_, _, running, next, _] = COMMITS[0];
+    let mut shop = shop_with(commits, is_group);
+    for world in &mut shop.members {
+        world.deployment.application.start_seconds = 300;
+        world.deployment.env += 1;
+        world.touch(true);
+    }
+    shop.work(10).unwrap();
+    assert_eq!(
+        (shop.members[0].image(), ready(&shop.members[0])),
+        (&*image(running), "Progressing".to_owned())
+    );
+
+    shop.deploy(0, next, PLAIN);
+    shop.migrate(true).unwrap();
+    shop.work(10).unwrap();
+
+    assert_eq!(shop.members[0].image(), image(next));
 }
 
 #[rstest]

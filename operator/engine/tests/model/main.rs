@@ -23,6 +23,7 @@ mod digests;
 #[path = "../common/events.rs"]
 mod events;
 mod group;
+mod helm_job;
 mod jobs;
 mod keda;
 mod kubelet;

@@ -183,7 +183,8 @@ impl World {
             && self.is_healthy_target();
         let is_failing =
             deployment.pods.iter().any(|pod| deployment.is_new(pod) && pod.cannot_run());
-        if is_new && is_rolling && !is_failing && self.now < self.last_move() + 600 {
+        let must_wait = is_rolling && !is_failing && !self.is_manual();
+        if is_new && must_wait && self.now < self.last_move() + 600 {
             return violation("a move in the middle of a rollout of others");
         }
         self.check_blocks(intent, release)

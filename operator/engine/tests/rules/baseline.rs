@@ -4,7 +4,7 @@ use belay_api::{reasons::BlockedReason, rollback::InitiatorType};
 use belay_engine::reverted::find_revert;
 use rstest::rstest;
 
-use crate::case::{Case, DAY, Fate, HOUR, image};
+use crate::case::{Case, DAY, Fate, HOUR, at, image};
 
 #[rstest]
 #[case::one_release(&["v1.1.0"])]
@@ -36,6 +36,22 @@ fn a_baseline_that_failed_is_no_way_back() {
     case.publish("v1.1.0");
     case.work(HOUR);
     assert_eq!((case.live(), case.stalled().as_deref()), (image("1.1.0"), Some("Broken")));
+}
+
+#[test]
+fn a_helm_upgrade_starts_the_deadline_of_a_failed_first_rollout_over() {
+    let mut case = Case::bare("1.0.0");
+    case.hang();
+    case.work(HOUR);
+    assert_eq!(case.stalled().as_deref(), Some("Broken"));
+
+    let now = at(case.now);
+    case.workload().helm_wrote = Some(now);
+    case.work(599);
+    assert_eq!(case.stalled(), None);
+
+    case.work(1);
+    assert_eq!(case.stalled().as_deref(), Some("Broken"));
 }
 
 #[rstest]

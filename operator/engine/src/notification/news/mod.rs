@@ -3,6 +3,7 @@
 //! This needs no memory of what was sent. A restart repeats no notification, because a change that
 //! is already stored does not show up as a difference again.
 
+mod helm_job;
 mod next_step;
 mod release;
 mod rollback;
@@ -59,7 +60,7 @@ impl NotifiedTarget<'_> {
         to: Option<&str>,
         condition: &Condition,
     ) -> Event {
-        Event {
+        let mut event = Event {
             kind,
             timestamp: self.now,
             namespace: self.namespace.to_owned(),
@@ -75,7 +76,9 @@ impl NotifiedTarget<'_> {
             release_notes: None,
             chosen_by: self.chosen_by(kind, from, to),
             situation: self.situation(kind, from, to),
-        }
+        };
+        self.note_helm_job(&mut event, condition);
+        event
     }
 
     fn chosen_by(&self, kind: EventKind, from: Option<&str>, to: Option<&str>) -> Option<String> {

@@ -231,10 +231,11 @@ impl NotifiedTarget<'_> {
         } else {
             AFTER_KUBECTL_APPLY
         };
+        let event = self.event(EventKind::Restored, from_version, Some(tag(after)), active);
         Some(Event {
             cause: clip_cause(&format!("{manager} replaced the image")),
-            advice: Some(advice.to_owned()),
-            ..self.event(EventKind::Restored, from_version, Some(tag(after)), active)
+            advice: (!event.situation.is_left_to_job).then(|| advice.to_owned()),
+            ..event
         })
     }
 

@@ -74,6 +74,10 @@ impl NotifiedTarget<'_> {
         if let Some(message) = &messages.stall {
             event.cause = clip_cause(&message.cause);
         }
+        // A rollback by Belay would restore the image without its chart.
+        if event.situation.is_left_to_job {
+            return Some(Event { next: self.command_for_details(EventKind::Failed), ..event });
+        }
 
         let mut steps = Vec::from_iter(self.adviser(after).planned_step());
         if let Some(explanation) = explain::<StalledReason>(&stalled.reason) {

@@ -14,6 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{denied, failure::failed_rollback, foreign_rollout, select};
 use crate::{
     breaker,
+    history::is_written_by_other,
     image::ImageRef,
     judge::RolloutState,
     message::Message,
@@ -191,12 +192,16 @@ fn failed_elsewhere_gate(target: &Target<'_>, candidate: &Candidate) -> Option<C
 pub(crate) fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     let is_rolling =
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
+    // In the mode `manual`, a request does not wait for the rollout of another tool.
+    let may_replace_it =
+        target.settings.is_manual && target.active.is_some_and(is_written_by_other);
 
     // A newer version may be the fix for failing pods or for a failed Rollback, so it does not wait
     // for those.
     if target.history.has_pending_rollback() {
         Some("a Rollback is under way")
     } else if is_rolling
+        && !may_replace_it
         && target.failing_pod().is_none()
         && failed_rollback(target, rollout).is_none()
     {

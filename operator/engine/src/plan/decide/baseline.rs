@@ -111,7 +111,9 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> ImageCha
         return ImageChanges::MustWait;
     }
 
-    let deadline = time::after(first_seen(target), target.settings.deadline);
+    // A Helm upgrade may have corrected the cause, so its pods get the whole deadline too.
+    let start = first_seen(target).max(target.workload.helm_wrote.unwrap_or(Timestamp::MIN));
+    let deadline = time::after(start, target.settings.deadline);
     let deadline = time::after_signed(deadline, target.workload.rollout.planned_waits());
     if target.now >= deadline {
         let message = "its rollout makes no progress; a newer release may start";

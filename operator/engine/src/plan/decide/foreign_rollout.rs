@@ -1,7 +1,8 @@
 //! Waits for a rollout that another tool began by changing something other than the image.
 //!
 //! If an update started during that rollout and the pods failed, Belay could not tell which change
-//! was to blame.
+//! was to blame. In the mode `manual`, the chart and the image come from one commit and may need
+//! each other, so a request does not wait.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -23,6 +24,11 @@ pub(super) fn check(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Option<&'static str> {
+    report(target, rollout, findings).filter(|_| !target.settings.is_manual)
+}
+
+/// Shows such a rollout in the status, and describes it for as long as it may still succeed.
+fn report(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Option<&'static str> {
     // While Belay's own rollout or the workload's first one is unfinished, other rules decide
     // whether an update waits.
     let is_own_rollout_over = match &rollout.state {

@@ -17,7 +17,7 @@ use crate::{
     observed::FieldOwner,
     plan::target_view::{CLIENT_SIDE_APPLY, Replaced, Target, UNKNOWN_MANAGER},
     time,
-    version::Rank,
+    version::{Rank, suffix::may_have_commit},
 };
 
 /// What somebody meant by writing an image.
@@ -100,7 +100,7 @@ fn is_from_unchanged_file(target: &Target<'_>, owner: &FieldOwner) -> bool {
         return false;
     }
 
-    let last = target.release_of_file(&owner.manager);
+    let last = target.last_written_by(&owner.manager);
     last.is_some_and(|release| target.history.is_active(release))
         && target.last_active().is_some_and(|replaced| {
             last_activation(replaced)
@@ -177,8 +177,9 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
     // Digests have no order, so the one that the fixed tag points to counts as the highest. Until
     // the source has answered, any digest may be that one.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
-    let is_higher =
-        live.rank.is_above(replaced_rank) || (live.rank.digest.is_some() && may_be_current);
+    let is_higher = live.rank.is_above(replaced_rank)
+        || (live.rank.digest.is_some() && may_be_current)
+        || (is_new_commit(target, change.manager) && !live.rank.is_below(replaced_rank));
     // A higher version stays, unless it is blocked. Only `--accept-image` overrides a block.
     if is_higher && !target.was_blocked_at_start() {
         return Meaning::Choice(change);
@@ -192,6 +193,21 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
         return Meaning::Unknown;
     }
     Meaning::Accident { change, is_certain }
+}
+
+/// Whether a tool has written a commit that is new here, in the mode `manual`.
+///
+/// A commit without a Release may also be so old that Belay has deleted its Release, because some
+/// jobs give Helm their first commit for ever. That is ruled out if Belay still has the Release of
+/// what this tool wrote last.
+fn is_new_commit(target: &Target<'_>, manager: &str) -> bool {
+    let live = target.live_version().tag;
+    // Once Belay has accepted the commit, it has a Release that only this write has begun.
+    let had_release = ran_before(target) || target.choice_of(&live).is_some();
+    target.settings.is_manual
+        && may_have_commit(&live)
+        && !had_release
+        && target.last_written_by(manager).is_some()
 }
 
 /// Whether a tool returns from a version that only it ever wanted, as when an upgrade with a new

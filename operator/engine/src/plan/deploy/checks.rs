@@ -55,7 +55,7 @@ pub(super) fn needing_force(target: &Target<'_>, candidate: &Candidate) -> Vec<S
     let tag = &candidate.tag;
     let mut obstacles = holds(target);
 
-    if blocks(target, candidate).next().is_some() {
+    if blocks_not_allowed(target, candidate).next().is_some() {
         obstacles.push(format!("{tag} is blocked"));
     }
     if target.is_rejected(tag) {
@@ -102,19 +102,45 @@ pub(super) fn all_blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t
     target.blocks().map(|(_, block)| block).chain(of_peers)
 }
 
-/// The blocks that refuse the candidate. A new tag of another kind, such as a hotfix for the
-/// version that a rollback has returned to, was never among the versions that the rollback passed.
+/// The blocks of all members that refuse the candidate.
 pub(super) fn blocks<'t>(
     target: &'t Target<'_>,
     candidate: &'t Candidate,
 ) -> impl Iterator<Item = &'t Block> {
-    let has_run = ordinary::has_run(target, &candidate.tag);
-    let may_be_in_range = has_run || version::is_of_followed_kind(target, candidate);
-    all_blocks(target).filter(move |block| {
-        let is_same_image = block.is_for_image(&candidate.tag, &candidate.image_tag)
-            && block.is_in_effect_at(target.now);
-        is_same_image
-            || ((may_be_in_range || block.is_for(&candidate.tag))
-                && target.covers(block, &candidate.tag, &candidate.rank))
+    all_blocks(target).filter(|block| refuses(target, block, candidate))
+}
+
+/// The same blocks, each with its member's name. In the mode `manual`, the annotation `allow`
+/// deploys nothing by itself, and instead lifts its member's block for the next job.
+pub(super) fn blocks_not_allowed<'t>(
+    target: &'t Target<'_>,
+    candidate: &'t Candidate,
+) -> impl Iterator<Item = (&'t str, &'t Block)> {
+    let is_allowed_here = target
+        .unused_allow()
+        .is_some_and(|allow| allow == candidate.tag || allow == candidate.image_tag);
+    let name = target.settings.target.as_str();
+    let own = target.blocks().map(move |(_, block)| (name, block, is_allowed_here));
+    let of_peers = target.peers.iter().flat_map(|peer| {
+        let blocks = peer.blocks.iter().map(|(_, block)| *block);
+        blocks.map(|block| (peer.name, block, peer.allow_overrides(block, &candidate.tag)))
+    });
+
+    own.chain(of_peers).filter_map(|(member, block, is_allowed)| {
+        let is_lifted = is_allowed && target.settings.is_manual;
+        (!is_lifted && refuses(target, block, candidate)).then_some((member, block))
     })
+}
+
+/// A new tag of another kind, such as a hotfix for the version that a rollback has returned to, was
+/// never among the versions that the rollback passed.
+fn refuses(target: &Target<'_>, block: &Block, candidate: &Candidate) -> bool {
+    let is_same_image = block.is_for_image(&candidate.tag, &candidate.image_tag)
+        && block.is_in_effect_at(target.now);
+    let may_be_in_range = || {
+        block.is_for(&candidate.tag)
+            || ordinary::has_run(target, &candidate.tag)
+            || version::is_of_followed_kind(target, candidate)
+    };
+    is_same_image || (target.covers(block, &candidate.tag, &candidate.rank) && may_be_in_range())
 }

@@ -51,13 +51,7 @@ impl Choice {
             return Err(Refusal::other(why));
         }
         let candidate = version::resolve(target, typed)?;
-        if let Some(running) = version::running_above(target, &candidate) {
-            let message = format!(
-                "{} comes before {running}, which runs; only a rollback goes back",
-                candidate.tag
-            );
-            return Err(Refusal::new(RefusalKind::Lower, message));
-        }
+        version::check_order(target, &candidate)?;
 
         let image = target.asked_image();
         let is_running = target.live_version().tag == candidate.tag
@@ -136,7 +130,10 @@ impl Choice {
 
 /// Refuses a version that is lower than one which waits for its turn. It would be refused a moment
 /// later too, and the slower of two CI jobs must not win.
-fn check_accepted_request(target: &Target<'_>, candidate: &Candidate) -> Result<(), Refusal> {
+pub(super) fn check_accepted_request(
+    target: &Target<'_>,
+    candidate: &Candidate,
+) -> Result<(), Refusal> {
     let Some(waiting) = state::accepted_candidate(target) else { return Ok(()) };
     let counts_as = target.choice_of(&waiting.tag).and_then(|chosen| chosen.counts_as.as_ref());
     let waiting_tag = counts_as.map_or(waiting.tag.as_str(), OrdinaryTags::tag);

@@ -105,7 +105,9 @@ fn why_outdated(
 
     if target.now >= request.expires() && !approval::has_begun(target, release) {
         Some("the update has not begun within an hour")
-    } else if checks::blocks(target, &candidate).any(|block| !request.overrides(block)) {
+    } else if checks::blocks_not_allowed(target, &candidate)
+        .any(|(_, block)| !request.overrides(block))
+    {
         Some("the version has been blocked")
     } else if target.is_rejected(&candidate.tag) && !request.force {
         Some("somebody has rejected the version")

@@ -4,10 +4,10 @@ use belay_api::Release;
 
 use crate::{
     deploy::{
-        Refusal,
+        Refusal, RefusalKind,
         numbers::{has_form_of, version_in_choice, version_of},
     },
-    history::{first_image, images, tag, version},
+    history::{first_image, images, last_activation, tag, version},
     image::{ImageRef, is_tag},
     plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
@@ -172,6 +172,40 @@ pub(super) fn is_lower(target: &Target<'_>, named: &str, other: &str) -> bool {
         && !ends_odd_tag(target, named, other)
 }
 
+/// Refuses a candidate to which only a rollback leads.
+pub(super) fn check_order(target: &Target<'_>, candidate: &Candidate) -> Result<(), Refusal> {
+    let tag = &candidate.tag;
+    let why = if let Some(running) = running_above(target, candidate) {
+        format!("{tag} comes before {running}, which runs")
+    } else if let Some(later) = commit_that_followed(target, candidate) {
+        format!("{tag} has run here, and {later} has followed it")
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::new(RefusalKind::Lower, format!("{why}; only a rollback goes back")))
+}
+
+/// In the mode `manual`, the last commit that was deployed after the candidate. This finds a
+/// candidate that a rollback has skipped. One that it has left is blocked, and may be tried again.
+fn commit_that_followed<'a>(target: &Target<'a>, candidate: &Candidate) -> Option<&'a str> {
+    let release = target.release_of(&candidate.tag)?;
+    let has_run = |release: &Release| last_activation(release).is_some();
+    if !target.settings.is_manual
+        || !has_run(release)
+        || target.live_version().tag == candidate.tag
+        || target.is_blocked_in_group(release)
+    {
+        return None;
+    }
+
+    let later = target.releases().filter(|other| {
+        has_run(other)
+            && !candidate.rank.is_above(&target.rank(other))
+            && target.is_earlier_commit(release, other)
+    });
+    later.max_by(|left, right| target.by_age(left, right)).map(tag)
+}
+
 /// The version that this target or another member runs, if the candidate comes before it. Of a
 /// version, only the numbers count.
 pub(super) fn running_above(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
@@ -181,7 +215,9 @@ pub(super) fn running_above(target: &Target<'_>, candidate: &Candidate) -> Optio
     // again. So these come before the running version if they have led to it.
     if (candidate.tag.is_digest() || target.settings.is_manual) && live != candidate.tag {
         let has_led_here = |release: &&Release| {
-            tag(release) == candidate.tag && !candidate.rank.is_above(&target.live_version().rank)
+            tag(release) == candidate.tag
+                && !candidate.rank.is_above(&target.live_version().rank)
+                && !target.active.is_some_and(|active| target.is_earlier_commit(active, release))
         };
         if target.lineage().iter().any(has_led_here) {
             return Some(live);

@@ -11,9 +11,10 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Target;
 use crate::{
+    annotations::{is_helm, is_kubectl},
     history::{
-        activations, created, end_time, images, is_same, is_written_by_other, last_activation,
-        name, open_activation, tag,
+        activations, created, end_time, images, is_begun_by_helm, is_same, is_written_by_other,
+        last_activation, name, open_activation, tag,
     },
     time,
 };
@@ -137,17 +138,16 @@ impl<'a> Target<'a> {
         Some(Replaced { release, activation, ended })
     }
 
-    /// The Release that a file has deployed last, if `kubectl apply` writes as `manager`.
-    pub(crate) fn release_of_file(&self, manager: &str) -> Option<&'a Release> {
-        let writers = [manager, CLIENT_SIDE_APPLY, "kubectl-create"];
+    /// The Release whose image the tool with this field manager has written last, apart from the
+    /// run that is still open.
+    pub(crate) fn last_written_by(&self, manager: &str) -> Option<&'a Release> {
         let runs = self
             .releases()
             .flat_map(|release| activations(release).iter().map(move |run| (release, run)));
-        let from_files = runs.filter(|(_, run)| {
-            run.end_time.is_some()
-                && run.initiator.as_deref().is_some_and(|initiator| writers.contains(&initiator))
+        let written = runs.filter(|(release, run)| {
+            run.end_time.is_some() && is_written_by(release, run, manager)
         });
-        let (release, _) = from_files.max_by_key(|(_, run)| (&run.start_time, &run.end_time))?;
+        let (release, _) = written.max_by_key(|(_, run)| (&run.start_time, &run.end_time))?;
         Some(release)
     }
 
@@ -220,6 +220,18 @@ impl<'a> Target<'a> {
                     && self.history.is_begun_by_belay(release, run)
             })
         })
+    }
+}
+
+/// Whether the tool with this field manager began the run. Helm and kubectl each have several names.
+fn is_written_by(release: &Release, run: &Activation, manager: &str) -> bool {
+    let initiator = run.initiator.as_deref().unwrap_or_default();
+    if is_helm(manager) {
+        is_begun_by_helm(release, run)
+    } else if is_kubectl(manager) {
+        [manager, CLIENT_SIDE_APPLY, "kubectl-create"].contains(&initiator)
+    } else {
+        initiator == manager
     }
 }
 

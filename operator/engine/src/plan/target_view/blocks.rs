@@ -188,9 +188,10 @@ impl<'a> Target<'a> {
     /// each try takes the workload down, although a release that the cluster kept from starting
     /// gets a second try even then.
     pub(crate) fn next_try(&self, release: &Release, failures: i32) -> Option<Timestamp> {
-        // A request of `deploy` is used only once.
+        // A request of `deploy` is used only once, and nothing else deploys in the mode `manual`.
         let prefix = &self.operator.prefix;
         if Comparison::has_failed_twice(release, prefix)
+            || self.settings.is_manual
             || Chosen::for_last_run(release, prefix).is_some()
         {
             return None;

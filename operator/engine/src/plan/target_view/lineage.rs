@@ -71,8 +71,11 @@ impl<'a> Target<'a> {
                         lineage.remove(index);
                     }
                 }
-                // A restore also passes over the versions that the group has left meanwhile.
-                Some(index) if is_rollback || began == Began::Restore => lineage.truncate(index),
+                // A restore also passes over the versions that the group has left meanwhile, and
+                // undoing a Helm upgrade leaves the version that it has brought.
+                Some(index) if is_rollback || matches!(began, Began::Restore | Began::Undone) => {
+                    lineage.truncate(index);
+                }
                 // Helm reverted the image, or Belay repaired it afterwards. Neither changes the
                 // lineage.
                 Some(_) => continue,

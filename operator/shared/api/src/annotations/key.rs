@@ -112,7 +112,8 @@ table! {
         /// When updates may start, such as `Mon-Thu 02:00-05:00 Europe/Berlin`. Separate several
         /// windows with `;`.
         Window = "window", OnWorkload(Absent),
-        /// The tag of a blocked version that Belay may try once more.
+        /// The tag of a blocked version that Belay may try once more. In the mode `manual`, it only
+        /// lets the next job deploy that version.
         Allow = "allow", OnWorkload(Absent),
         /// The exact names of field managers whose images Belay may always overwrite.
         TakeOver = "take-over", OnWorkload(Absent),

@@ -10,8 +10,8 @@ use proptest::prelude::*;
 use rstest::rstest;
 
 use super::{
-    Adopt, AnnotatedWorkload, AnnotationProblem, EnabledFeatures, Hold, LiveContainer,
-    ParsedAnnotations, TargetSettings, parse_annotations, target_name,
+    AGREED_SETTINGS, Adopt, AnnotatedWorkload, AnnotationProblem, EnabledFeatures, Hold,
+    LiveContainer, ParsedAnnotations, TargetSettings, parse_annotations, target_name,
 };
 use crate::AppliedContainers;
 
@@ -62,6 +62,18 @@ fn problems(annotations: &[(&str, &str)]) -> Vec<AnnotationProblem> {
             settings.gate_problems
         }
         other => panic!("{other}"),
+    }
+}
+
+#[test]
+fn every_setting_on_which_a_group_must_agree_is_compared() {
+    let values: [_; AGREED_SETTINGS.len()] =
+        ["acme/api", "manual", "^2", "true", "web-{version}", "1h", "all", "09:00-17:00 UTC"];
+    let usual = settings(&[("range", "^1")]);
+
+    for (key, value) in AGREED_SETTINGS.into_iter().zip(values) {
+        let other = settings(&[("range", "^1"), (key.as_str(), value)]);
+        assert!(usual.agrees_with(&usual, key) && !usual.agrees_with(&other, key), "{key}");
     }
 }
 
