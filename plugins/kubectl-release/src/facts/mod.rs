@@ -2,6 +2,7 @@
 //! argument.
 
 pub mod age;
+pub mod arrival;
 pub mod automation;
 pub mod autoscaler;
 pub mod chain;

@@ -39,7 +39,8 @@ pub struct ResumeArgs {
     /// Name of the target
     #[arg(required_unless_present_any = ["all", "selector"], conflicts_with = "all")]
     pub name: Option<String>,
-    /// Let Belay try this blocked tag or digest once more, or deploy one that it has skipped
+    /// Let Belay try this blocked tag or digest once more, or deploy one that it has skipped. In the
+    /// mode manual, this only lets the next job deploy it
     #[arg(long, value_name = "TAG", conflicts_with = "all")]
     pub allow: Option<String>,
     /// End the freeze of the namespace. Targets that have a hold of their own stay on hold
@@ -202,6 +203,10 @@ fn end_freeze_hint(target: &Target) -> String {
 fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
     if target.snapshot.is_frozen {
         return format!("nothing, while the namespace {} is frozen", target.snapshot.namespace);
+    }
+
+    if target.live.is_in_manual_mode(&target.prefix) {
+        return "nothing, until a CI job or `deploy` names a version".to_owned();
     }
 
     let status = target.snapshot.status();

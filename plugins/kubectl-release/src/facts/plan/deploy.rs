@@ -5,7 +5,9 @@ use belay_engine::{
     annotations::annotation,
     deploy::{DeployRequest, Refusal},
     observed::{Fact, Observed, SourceAnswer},
-    plan::{DeployForecast, foresee_deploy, why_request_is_closed},
+    plan::{
+        DeployForecast, HelmForecast, foresee_deploy, foresee_helm_deploy, why_request_is_closed,
+    },
     selection::Versions,
     settings::Settings,
 };
@@ -29,7 +31,7 @@ impl<'a> Members<'a> {
         self.all.iter().min_by_key(|member| &member.name)
     }
 
-    pub(super) fn live(self, member: &Snapshot) -> Option<LiveWorkload> {
+    pub fn live(self, member: &Snapshot) -> Option<LiveWorkload> {
         Some(LiveWorkload::from_object(member.workload()?, self.prefix))
     }
 
@@ -37,6 +39,14 @@ impl<'a> Members<'a> {
     pub fn preview(self, member: &Snapshot, typed: &str) -> Result<DeployForecast, Refusal> {
         let (observed, settings) = self.engine_input(member)?;
         foresee_deploy(&observed, &settings, self.now, typed)
+    }
+
+    /// Checks the tag `typed` for one member, before Helm deploys it.
+    pub fn preview_for_helm(self, member: &Snapshot, typed: &str) -> HelmForecast {
+        match self.engine_input(member) {
+            Ok((observed, settings)) => foresee_helm_deploy(&observed, &settings, self.now, typed),
+            Err(refusal) => HelmForecast::Refused(refusal),
+        }
     }
 
     pub fn request_on(self, member: &Snapshot) -> Option<DeployRequest> {

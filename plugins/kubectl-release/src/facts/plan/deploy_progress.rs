@@ -4,12 +4,7 @@
 //! has succeeded then even if the next job's version has replaced it since.
 
 use belay_api::{
-    Release,
-    annotations::AnnotationKey,
-    gates::Verdict,
-    reasons::TargetReadyReason,
-    release::Activation,
-    target::{Note, StalledReason},
+    Release, annotations::AnnotationKey, gates::Verdict, release::Activation, target::StalledReason,
 };
 use belay_engine::{
     block::{Block, MIGRATION_ORDINAL},
@@ -23,8 +18,7 @@ use kube::ResourceExt;
 use super::{Members, followed_containers};
 use crate::{
     facts::{
-        live::LiveWorkload,
-        obstacle::{TroubledPod, note_message},
+        arrival::{Arrival, WorkloadState, describe_failure},
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -179,44 +173,16 @@ impl<'a> Members<'a> {
         }
 
         let summary = TargetSummary::from_status(member.status());
-        let progress = match last.filter(|(_, run)| run.end_time.is_none()) {
-            Some((release, run)) => judge(member, release, run.ordinal),
-            None => self.without_release(member, &summary),
-        };
-        match progress.unwrap_or(DeployProgress::UnderWay) {
-            // The verdict may be weeks old, and the pods may have crashed since.
-            DeployProgress::Healthy if summary.reason == Some(TargetReadyReason::Failed) => {
-                DeployProgress::Failed(summary.message)
-            }
-            DeployProgress::Healthy if !self.serves(member) => DeployProgress::UnderWay,
-            progress => progress,
+        let release = last.map(|(release, _)| release);
+        match WorkloadState::from_snapshot(member, self.prefix).judge(&summary, release) {
+            Arrival::Pending => DeployProgress::UnderWay,
+            Arrival::Arrived => DeployProgress::Healthy,
+            Arrival::Failed(why) => DeployProgress::Failed(why),
         }
     }
 
-    /// The progress of an image that has no run. Either its first rollout has not finished, or it
-    /// will never get one, as an image for debugging does not.
-    fn without_release(self, member: &Snapshot, summary: &TargetSummary) -> Option<DeployProgress> {
-        if let Some(stall) = &summary.stalled
-            && stall.reason == Some(StalledReason::Broken)
-        {
-            let pod = TroubledPod::find_all(member).into_iter().next();
-            let cause = pod.map_or_else(|| stall.message.clone(), |pod| pod.line.log_line());
-            return Some(DeployProgress::Failed(format!("its rollout makes no progress: {cause}")));
-        }
-
-        let status = member.status()?;
-        let live = self.live(member)?;
-        let image = &followed_containers(member, &live, self.prefix).first()?.image;
-        let is_processed = status.current.as_ref()?.image.as_ref() == Some(image);
-        let has_history =
-            member.releases.values().any(|old| history::last_activation(old).is_some());
-        let gets_no_release = status.active.is_none()
-            && summary.progressing.is_none()
-            && (has_history || note_message(status, Note::SourceUnread).is_some());
-        (is_processed && gets_no_release).then_some(DeployProgress::Healthy)
-    }
-
-    fn has_tag(self, member: &Snapshot, awaited: Awaited<'_>) -> bool {
+    /// Whether a member's workload is set to the version.
+    pub fn has_tag(self, member: &Snapshot, awaited: Awaited<'_>) -> bool {
         let Some(live) = self.live(member) else { return false };
         let containers = followed_containers(member, &live, self.prefix);
         let Some(first) = containers.first() else { return false };
@@ -229,15 +195,6 @@ impl<'a> Members<'a> {
                 images.iter().any(|image| image.stored.as_ref() == Some(&first.image))
             })
     }
-
-    /// Whether all replicas of a member are up to date and available, and no pod has a problem.
-    fn serves(self, member: &Snapshot) -> bool {
-        let Some(live) = self.live(member).filter(LiveWorkload::has_replicas) else { return true };
-        let replicas = live.replicas;
-        replicas.are_up_to_date
-            && replicas.updated.min(replicas.available) >= replicas.wanted
-            && TroubledPod::find_all(member).is_empty()
-    }
 }
 
 /// What the runs of a Release from `ordinal` on have shown. `None` if there is no such run.
@@ -247,8 +204,7 @@ fn judge(member: &Snapshot, release: &Release, ordinal: i64) -> Option<DeployPro
     let last = runs.clone().next_back()?;
 
     Some(if must_roll_back(release) {
-        let cause = history::analysis_failure(release).or(failure_message(release, last));
-        DeployProgress::Failed(cause.unwrap_or("its pods did not become healthy").to_owned())
+        DeployProgress::Failed(describe_failure(release))
     } else if runs.clone().any(is_healthy) {
         DeployProgress::Healthy
     } else if last.end_time.is_none() {
@@ -265,11 +221,6 @@ fn judge(member: &Snapshot, release: &Release, ordinal: i64) -> Option<DeployPro
     } else {
         DeployProgress::Failed(last.message.as_deref().unwrap_or(REPLACED).to_owned())
     })
-}
-
-fn failure_message<'r>(release: &'r Release, run: &'r Activation) -> Option<&'r str> {
-    let healthy = history::condition(release, "Healthy").map(|healthy| healthy.message.as_str());
-    run.message.as_deref().or(healthy).filter(|message| !message.is_empty())
 }
 
 /// Whether a Release is of the awaited version. A first Release may have the name of a GitHub

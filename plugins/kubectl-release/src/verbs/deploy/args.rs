@@ -41,6 +41,10 @@ pub struct DeployArgs {
         value_name = "DURATION"
     )]
     pub wait: Option<Duration>,
+    /// Deploy nothing, because Helm deploys the version with its chart. Before Helm, add --dry-run
+    /// to check that it may. After Helm, add --wait to learn whether the version is healthy
+    #[arg(long, conflicts_with_all = ["hold", "force", "reason"])]
+    pub by_helm: bool,
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,

@@ -16,6 +16,7 @@ use crate::{
     Error, Exit, Session,
     error::ErrorClass,
     facts::{
+        arrival::describe_without_replicas,
         obstacle::TroubledPod,
         plan::{Awaited, DeployProgress, Members},
         summary::TargetSummary,
@@ -155,7 +156,7 @@ pub(super) async fn until_healthy(
 
         let result = match progress {
             DeployProgress::Healthy => {
-                print_state(&snapshot, &format!("{version} is healthy"), args, session)?;
+                print_success(&snapshot, members, version, args, session)?;
                 return Ok(Exit::Done);
             }
             DeployProgress::Failed(why) => format!("{version} has failed: {why}"),
@@ -189,6 +190,31 @@ pub(super) async fn until_healthy(
     let message = format!("{version} has not become healthy within {seconds}s");
     Err(Error::new(ErrorClass::Timeout, message)
         .with_hint(format!("it goes on: {}", target.command(NextStep::Watch))))
+}
+
+/// Calls the version healthy only if a pod runs it, and names the members without replicas.
+fn print_success(
+    snapshot: &Snapshot,
+    members: Members<'_>,
+    version: &str,
+    args: &DeployArgs,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let mut lacks_replicas = false;
+    let mut has_pods = false;
+    for member in members.all {
+        if let Some(state) = describe_without_replicas(member, members.prefix) {
+            print_state(member, &format!("{version} {state}"), args, session)?;
+            lacks_replicas = true;
+        } else {
+            has_pods |= members.live(member).is_some_and(|live| live.has_replicas());
+        }
+    }
+
+    if has_pods || !lacks_replicas {
+        print_state(snapshot, &format!("{version} is healthy"), args, session)?;
+    }
+    Ok(())
 }
 
 fn describe_state(member: &Snapshot) -> Option<String> {

@@ -1,6 +1,7 @@
 //! `deploy`: shows the plan, and asks the operator to roll out a version that the user names.
 
 pub mod args;
+mod by_helm;
 mod follow;
 mod lines;
 mod readings;
@@ -10,6 +11,7 @@ mod turn;
 
 use belay_api::NextStep;
 use belay_engine::plan::{Choice, DeployForecast};
+use jiff::Timestamp;
 use tokio::time::Instant;
 
 use self::{args::DeployArgs, follow::Accepted};
@@ -40,6 +42,10 @@ struct Attempts {
 }
 
 pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    if args.by_helm {
+        return Box::pin(by_helm::run(args, session)).await;
+    }
+
     let mut attempts = Attempts {
         deadline: args.wait.map(|wait| Instant::now() + wait),
         agreed_plan: Vec::new(),
@@ -130,12 +136,12 @@ fn members_of<'s>(
     target: &'s Target,
     session: &Session<'_>,
 ) -> Members<'s> {
-    Members {
-        all: &snapshot.members,
-        is_frozen: target.snapshot.is_frozen,
-        prefix: &target.prefix,
-        now: session.out.now(),
-    }
+    members_at(snapshot, target, session.out.now())
+}
+
+fn members_at<'s>(snapshot: &'s Snapshot, target: &'s Target, now: Timestamp) -> Members<'s> {
+    let is_frozen = target.snapshot.is_frozen;
+    Members { all: &snapshot.members, is_frozen, prefix: &target.prefix, now }
 }
 
 /// Says what the operator has accepted, and follows the rollout until the `deadline` of `--wait`.

@@ -8,10 +8,14 @@ use belay_engine::{
 };
 use jiff::Timestamp;
 
-use super::args::DeployArgs;
+use super::{args::DeployArgs, members_at};
 use crate::{
     Error,
-    facts::{explanation::can_roll_back, plan::Destination},
+    facts::{
+        explanation::can_roll_back,
+        plan::{Destination, Members},
+    },
+    read::Snapshot,
     verbs::target::Target,
 };
 
@@ -23,7 +27,15 @@ pub(super) fn to_error(
 ) -> Error {
     let hints = match refusal.kind {
         RefusalKind::NeedsForce => {
-            vec![format!("to deploy it all the same: {}", forced_command(target, args))]
+            let mut hints =
+                vec![format!("to deploy it all the same: {}", forced_command(target, args))];
+            // After `--force`, the hold would stop the next job too.
+            if target.live.is_in_manual_mode(&target.prefix) {
+                let members = members_at(&target.snapshot, target, now);
+                let steps = steps_to_end_holds(members);
+                hints.extend(steps.map(|steps| format!("to let every job deploy again: {steps}")));
+            }
+            hints
         }
         RefusalKind::Lower => steps_down(target, args, now),
         RefusalKind::Image => {
@@ -33,6 +45,18 @@ pub(super) fn to_error(
     };
     let error = Error::other(format!("deploy {} to {}: {refusal}", args.tag, args.name));
     hints.into_iter().fold(error, Error::with_hint)
+}
+
+/// The command line that ends the members' holds and the freeze. `None` if there are none.
+pub(super) fn steps_to_end_holds(members: Members<'_>) -> Option<String> {
+    let is_held =
+        |member: &&Snapshot| members.live(member).is_some_and(|live| live.is_held(members.prefix));
+    let frozen = members.all.first().filter(|_| members.is_frozen);
+
+    let held = members.all.iter().filter(is_held);
+    let mut commands: Vec<_> = held.map(|member| member.command(NextStep::Resume)).collect();
+    commands.extend(frozen.map(|member| member.command(NextStep::EndFreeze)));
+    (!commands.is_empty()).then(|| commands.join(" && "))
 }
 
 fn forced_command(target: &Target, args: &DeployArgs) -> String {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use belay_api::{
     AnnotationPrefix, Release,
     annotations::AnnotationKey,
-    reasons::TargetReadyReason,
     target::{
         CandidateStatus, Gate, Note, ProgressingReason, StalledReason, TargetStatus, UpdateStep,
     },
@@ -17,7 +16,7 @@ use belay_api::{
 use belay_engine::{
     annotations::Source,
     digests::Digests,
-    history::{self, images, is_healthy, must_roll_back, open_activation},
+    history::{self, has_finished_rollout, images, must_roll_back, open_activation},
     image::ImageRef,
     version::{TagPattern, VersionId},
 };
@@ -31,6 +30,7 @@ use super::{
 use crate::{
     Error,
     facts::{
+        arrival::{Arrival, WorkloadState, describe_without_replicas},
         chain::is_same_tag,
         history::image_tag,
         obstacle::{note_message, selected_candidate},
@@ -50,15 +50,6 @@ const DEFAULT_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The fewest hexadecimal digits that count as the start of a digest.
 const MIN_DIGEST_DIGITS: usize = 7;
-
-/// What one reading of the target says about the awaited version.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Arrival {
-    Pending,
-    Arrived,
-    /// It will not arrive, for this reason.
-    Never(String),
-}
 
 /// Whether `--timeout` has passed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -206,8 +197,9 @@ impl AwaitedVersion {
             }
         }
 
-        match self.judge(status, &releases, &others, progress) {
-            Arrival::Never(why) => Arrival::Never(format!("{} {why}", self.text)),
+        let workload = WorkloadState::from_snapshot(snapshot, &self.prefix);
+        match self.judge(status, &workload, &releases, &others, progress) {
+            Arrival::Failed(why) => Arrival::Failed(format!("{} {why}", self.text)),
             arrival => arrival,
         }
     }
@@ -299,6 +291,7 @@ impl AwaitedVersion {
     fn judge(
         &mut self,
         status: &TargetStatus,
+        workload: &WorkloadState,
         releases: &[&Release],
         others: &[OtherMember<'_>],
         progress: WaitProgress,
@@ -310,7 +303,7 @@ impl AwaitedVersion {
         let active = matching.clone().find(is_active);
         let release = matching.next();
         if let Some(why) = self.describe_refusal_in_group(others, release, active) {
-            return Arrival::Never(why);
+            return Arrival::Failed(why);
         }
 
         let current = status.current.clone().unwrap_or_default();
@@ -320,14 +313,14 @@ impl AwaitedVersion {
             || self.matches_digest(current.digest.as_ref())
         {
             self.was_seen = true;
-            return self.judge_rollout(&summary, active);
+            return self.judge_rollout(&summary, workload, active);
         }
 
         let candidate = self.find_candidate(status, release);
         let refusal =
             candidate.and_then(describe_refusal).or_else(|| self.describe_block(status, release));
         if let Some(why) = refusal.or_else(|| describe_stall(&summary, candidate)) {
-            return Arrival::Never(why);
+            return Arrival::Failed(why);
         }
 
         // The operator may still finish an update to a digest that the fixed tag no longer names.
@@ -344,11 +337,11 @@ impl AwaitedVersion {
             Replacement::Certain => {
                 let fate =
                     if release.is_some_and(must_roll_back) { "failed" } else { "was replaced" };
-                Arrival::Never(format!("{fate}; {running} runs"))
+                Arrival::Failed(format!("{fate}; {running} runs"))
             }
             Replacement::Suspected(other) if !is_coming && progress.has_polled(release) => {
                 let doubt = if release.is_some() { "" } else { ", or has not reached the source" };
-                Arrival::Never(format!("was replaced by {other} before this wait began{doubt}"))
+                Arrival::Failed(format!("was replaced by {other} before this wait began{doubt}"))
             }
             Replacement::Suspected(_) | Replacement::None => Arrival::Pending,
         }
@@ -427,14 +420,13 @@ impl AwaitedVersion {
     }
 
     /// Judges the rollout of the awaited version, once the workload has its image.
-    fn judge_rollout(&self, summary: &TargetSummary, active: Option<&Release>) -> Arrival {
-        // If the Release's last activation has ended, its verdict is that of an earlier rollout.
-        let active = active.filter(|release| open_activation(release).is_some());
-        if summary.reason == Some(TargetReadyReason::Failed) || active.is_some_and(must_roll_back) {
-            return Arrival::Never("failed".to_owned());
-        }
-
-        // A healthy Release ends the wait even if the target is on hold or a later version has a
+    fn judge_rollout(
+        &self,
+        summary: &TargetSummary,
+        workload: &WorkloadState,
+        active: Option<&Release>,
+    ) -> Arrival {
+        // A healthy version ends the wait even if the target is on hold or a later version has a
         // problem. There are two exceptions. A group that is still progressing may yet roll this
         // member back. And the Release gets its verdict a moment before the status does, so the
         // wait's last line would still say `Baking`.
@@ -445,16 +437,30 @@ impl AwaitedVersion {
                     Some(ProgressingReason::Rolling | ProgressingReason::Baking)
                 )
         });
-        let is_healthy = active.is_some_and(is_healthy) && !is_unfinished;
-        let is_rolled_out = self.ends_when_rolled_out && summary.is_rolled_out();
-        if summary.is_ready() || is_healthy || is_rolled_out {
+        match workload.judge(summary, active) {
+            Arrival::Failed(why) => return Arrival::Failed(format!("failed: {why}")),
+            Arrival::Arrived if !is_unfinished => return Arrival::Arrived,
+            Arrival::Arrived | Arrival::Pending => {}
+        }
+        if self.ends_when_rolled_out && summary.is_rolled_out() && workload.is_settled() {
             return Arrival::Arrived;
         }
+
         // `is_final` is true of every stall, even beside a rollout that may yet end healthy.
-        if summary.is_final() && summary.progressing.is_none() {
-            return Arrival::Never(format!("is not known to be healthy: {}", summary.message));
+        let has_passed = summary.is_ready()
+            || active.is_some_and(|active| {
+                open_activation(active).is_some() && has_finished_rollout(active)
+            });
+        if !has_passed && summary.is_final() && summary.progressing.is_none() {
+            return Arrival::Failed(format!("is not known to be healthy: {}", summary.message));
         }
         Arrival::Pending
+    }
+
+    /// Says so if the version has arrived on a workload without replicas.
+    pub(super) fn note_on_arrival(&self, view: &TargetView<'_>) -> Option<String> {
+        let state = describe_without_replicas(view.snapshot, &self.prefix)?;
+        Some(format!("note: {} {state}", self.text))
     }
 }
 
@@ -653,13 +659,14 @@ mod tests {
                 poll_interval: Duration::from_secs(10),
                 deadline: Deadline::Ahead,
             };
-            arrival = awaited.judge(&statuses[0], &[], &others, progress);
+            arrival =
+                awaited.judge(&statuses[0], &WorkloadState::default(), &[], &others, progress);
         }
 
         let has_arrived = match arrival {
             Arrival::Pending => None,
             Arrival::Arrived => Some(true),
-            Arrival::Never(_) => Some(false),
+            Arrival::Failed(_) => Some(false),
         };
         assert_eq!(has_arrived, expected, "{arrival:?}");
     }

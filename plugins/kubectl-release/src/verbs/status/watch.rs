@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     args::{StatusArgs, Until},
-    awaited::{Arrival, AwaitedVersion, Deadline},
+    awaited::{AwaitedVersion, Deadline},
     log::ChangeLog,
     parts::BASIC,
     raw_target,
@@ -22,7 +22,7 @@ use crate::{
     Cluster, Error, Exit, Session,
     cli::output::Format,
     error::ErrorClass,
-    facts::{diagnosis::Diagnosis, summary::TargetSummary},
+    facts::{arrival::Arrival, diagnosis::Diagnosis, summary::TargetSummary},
     print::object,
     read::{Fact, Snapshot, SnapshotParts, lease::Outage},
 };
@@ -46,7 +46,7 @@ enum Presentation {
 /// How a watch ends.
 struct Ending {
     exit: Exit,
-    /// Why the version of `--for` will not arrive.
+    /// Why the version of `--for` will not arrive, or that no pod runs it.
     note: Option<String>,
 }
 
@@ -234,8 +234,8 @@ fn decide_ending(
         None => Ending { exit: exit_code(&view.summary, args.until)?, note: None },
         Some(awaited) => match awaited.check(view, Instant::now(), deadline) {
             Arrival::Pending => return None,
-            Arrival::Arrived => Ending { exit: Exit::Done, note: None },
-            Arrival::Never(why) => Ending { exit: Exit::Bad, note: Some(why) },
+            Arrival::Arrived => Ending { exit: Exit::Done, note: awaited.note_on_arrival(view) },
+            Arrival::Failed(why) => Ending { exit: Exit::Bad, note: Some(why) },
         },
     };
 

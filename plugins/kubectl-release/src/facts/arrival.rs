@@ -1,0 +1,276 @@
+//! Tells whether a version that a workload has been given has arrived. `deploy --wait` and
+//! `status --for` both ask this.
+//!
+//! **A version has arrived once the operator has judged it healthy, and all pods are of the present
+//! template and available.** The verdict alone is not enough, because Helm may have changed the
+//! template since. For the same reason, a failure from before Helm's last write may be over.
+
+use belay_api::{
+    AnnotationPrefix, Release,
+    reasons::TargetReadyReason,
+    target::{Note, StalledReason},
+};
+use belay_engine::{
+    advice::failure,
+    history::{
+        analysis_failure, condition, has_finished_rollout, is_proven, last_activation,
+        must_roll_back, open_activation,
+    },
+    judge::RolloutFacts,
+    observed::WorkloadFacts,
+};
+use jiff::Timestamp;
+
+use super::{
+    live::{LiveWorkload, parse_workload},
+    obstacle::{TroubledPod, note_message},
+    plan::followed_containers,
+    summary::TargetSummary,
+};
+use crate::read::Snapshot;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Arrival {
+    Pending,
+    Arrived,
+    /// It will not arrive, for this reason.
+    Failed(String),
+}
+
+/// What a workload shows beside its target's status. The default is a workload that was not read,
+/// for which the status alone decides.
+#[derive(Debug, Default)]
+pub struct WorkloadState {
+    rollout: Option<RolloutFacts>,
+    /// The problem of a pod of the present template.
+    trouble: Option<String>,
+    helm_wrote: Option<Timestamp>,
+    /// Whether the status is still about an earlier image, or about a deleted workload.
+    is_status_stale: bool,
+    /// Whether the operator will never judge the image, as with one for debugging.
+    gets_no_release: bool,
+}
+
+impl WorkloadState {
+    pub fn from_snapshot(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Self {
+        let Some((object, status)) = snapshot.workload().zip(snapshot.status()) else {
+            return Self::default();
+        };
+        // Who owns the annotation `release` does not matter here.
+        let release_key = "";
+        let WorkloadFacts { rollout, helm_wrote, uid, .. } =
+            WorkloadFacts::from_object(&parse_workload(object), release_key);
+
+        // With `Recreate`, the newest ReplicaSet is the old one until its pods are gone.
+        let pod = TroubledPod::find_all(snapshot).into_iter().next();
+        let pod = pod.filter(|_| rollout.is_observed() && rollout.updated > 0);
+
+        let live = LiveWorkload::from_object(object, prefix);
+        let followed = followed_containers(snapshot, &live, prefix);
+        let reported = status.current.as_ref().and_then(|current| current.image.as_ref());
+        let is_status_stale = reported != followed.first().map(|container| &container.image)
+            || status.workload.as_ref().is_some_and(|reported| reported.uid != uid);
+
+        let summary = TargetSummary::from_status(Some(status));
+        let has_history = snapshot.releases.values().any(|old| last_activation(old).is_some());
+        let is_at_rest = has_history && summary.reason != Some(TargetReadyReason::Progressing);
+        let gets_no_release = status.active.is_none()
+            && summary.progressing.is_none()
+            && (is_at_rest || note_message(status, Note::SourceUnread).is_some());
+
+        Self {
+            rollout: Some(rollout),
+            trouble: pod.map(|pod| pod.line.log_line()),
+            helm_wrote,
+            is_status_stale,
+            gets_no_release,
+        }
+    }
+
+    /// Whether all pods are of the present template and available, and none has a problem.
+    pub fn is_settled(&self) -> bool {
+        self.rollout.as_ref().is_none_or(RolloutFacts::is_settled) && self.trouble.is_none()
+    }
+
+    /// Judges the version that the workload has. `release` is its Release, if it has one.
+    pub fn judge(&self, summary: &TargetSummary, release: Option<&Release>) -> Arrival {
+        // If the Release's last run has ended, its verdict is that of an earlier rollout.
+        let release = release.filter(|release| open_activation(release).is_some());
+        if let Some(release) = release.filter(|release| must_roll_back(release)) {
+            let why = describe_failure(release);
+            if analysis_failure(release).is_some() {
+                return Arrival::Failed(why);
+            }
+            let since = condition(release, "Healthy").map(|healthy| healthy.last_transition_time.0);
+            return self.fail_unless_corrected(why, since);
+        }
+
+        let is_being_judged = release.is_some_and(|release| !has_finished_rollout(release));
+        if is_being_judged || self.is_status_stale {
+            return Arrival::Pending;
+        }
+        if let Some(why) = self.reported_failure(summary) {
+            return self.fail_unless_corrected(why, summary.since);
+        }
+
+        let has_passed = release.is_some() || summary.is_ready() || self.gets_no_release;
+        if has_passed && self.is_settled() { Arrival::Arrived } else { Arrival::Pending }
+    }
+
+    /// A failure that is no verdict on the version: its pods have crashed after the bake, or a
+    /// rollout that the operator does not judge has passed its deadline.
+    fn reported_failure(&self, summary: &TargetSummary) -> Option<String> {
+        if summary.reason == Some(TargetReadyReason::Failed) {
+            return Some(summary.message.clone());
+        }
+
+        let stall = summary.stalled.as_ref()?;
+        if stall.reason != Some(StalledReason::Broken) || self.is_settled() {
+            return None;
+        }
+        let cause = self.trouble.as_ref().unwrap_or(&stall.message);
+        Some(format!("its rollout makes no progress: {cause}"))
+    }
+
+    /// Waits instead, if Helm has written the workload `since` the failure and its pods may yet
+    /// succeed.
+    fn fail_unless_corrected(&self, why: String, since: Option<Timestamp>) -> Arrival {
+        let is_older = since.is_some() && since < self.helm_wrote;
+        let may_succeed =
+            self.trouble.is_none() && !self.rollout.as_ref().is_some_and(has_lost_pods);
+        if is_older && may_succeed { Arrival::Pending } else { Arrival::Failed(why) }
+    }
+}
+
+/// Whether the rollout of the present template has finished, and too few of its pods are left.
+fn has_lost_pods(rollout: &RolloutFacts) -> bool {
+    let reason = rollout.progressing.as_ref().map(|condition| condition.reason.as_str());
+    reason == Some("NewReplicaSetAvailable")
+        && rollout.is_observed()
+        && rollout.updated > 0
+        && !rollout.is_unfinished()
+        && !rollout.is_settled()
+}
+
+/// Why the last run of a Release has failed.
+pub fn describe_failure(release: &Release) -> String {
+    failure(release).unwrap_or("its pods did not become healthy").to_owned()
+}
+
+/// What to say in place of "is healthy", if the workload has no replicas.
+pub fn describe_without_replicas(
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+) -> Option<&'static str> {
+    let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
+    if !live.has_replicas() || live.replicas.wanted > 0 {
+        return None;
+    }
+
+    if snapshot.active_release().is_some_and(is_proven) {
+        Some("is in place and has run before, but there are no replicas now")
+    } else {
+        Some("is in place, but no pod has tried it, because there are no replicas")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_engine::judge::ProgressingFacts;
+    use rstest::rstest;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    const REPORTED: &str = "2026-01-01T10:00:00Z";
+    const BEFORE: &str = "2026-01-01T09:00:00Z";
+    const AFTER: &str = "2026-01-01T11:00:00Z";
+
+    /// `state` is the reason of `Ready`, or `Broken` for that stall.
+    fn summary(state: &str) -> TargetSummary {
+        let condition = |kind: &str, reason: &str| {
+            json!({
+                "type": kind, "status": "True", "reason": reason, "message": "",
+                "lastTransitionTime": REPORTED,
+            })
+        };
+        let conditions = match state {
+            "Broken" => vec![condition("Ready", "Stalled"), condition("Stalled", state)],
+            _ => vec![condition("Ready", state)],
+        };
+        TargetSummary::from_status(Some(&from_value(json!({ "conditions": conditions })).unwrap()))
+    }
+
+    fn release(verdict: &str) -> Release {
+        let healthy = json!({
+            "type": "Healthy", "status": "False", "reason": "DeadlineExceeded", "message": "",
+            "lastTransitionTime": REPORTED,
+        });
+        let run = json!({ "ordinal": 1, "startTime": BEFORE, "verdict": verdict });
+        let release = json!({
+            "metadata": {}, "config": { "targetName": "till", "revisions": [] },
+            "status": { "activations": [run], "conditions": [healthy] },
+        });
+        from_value(release).unwrap()
+    }
+
+    /// One replica is wanted. `pods` counts all of them, the new ones and the available ones.
+    fn workload(pods: [i32; 3], reason: &str, helm_wrote: &str) -> WorkloadState {
+        let [replicas, updated, available] = pods;
+        let progressing = ProgressingFacts { reason: reason.to_owned(), last_update: None };
+        let rollout = RolloutFacts {
+            desired_replicas: 1,
+            replicas,
+            updated,
+            available,
+            progressing: Some(progressing),
+            ..RolloutFacts::default()
+        };
+        let helm_wrote = helm_wrote.parse().ok();
+        WorkloadState { rollout: Some(rollout), helm_wrote, ..WorkloadState::default() }
+    }
+
+    fn rolling(pods: [i32; 3], helm_wrote: &str) -> WorkloadState {
+        workload(pods, "ReplicaSetUpdated", helm_wrote)
+    }
+
+    fn finished(available: i32, helm_wrote: &str) -> WorkloadState {
+        workload([1, 1, available], "NewReplicaSetAvailable", helm_wrote)
+    }
+
+    fn crashing(helm_wrote: &str) -> WorkloadState {
+        WorkloadState { trouble: Some(String::new()), ..rolling([2, 1, 1], helm_wrote) }
+    }
+
+    fn unseen() -> WorkloadState {
+        WorkloadState { is_status_stale: true, ..finished(1, BEFORE) }
+    }
+
+    #[rstest]
+    #[case::settled("Ready", Some("Healthy"), finished(1, BEFORE), Some(true))]
+    #[case::only_the_old_pod_serves("Ready", Some("Healthy"), rolling([2, 1, 1], AFTER), None)]
+    #[case::between_the_pods_of_recreate("Ready", Some("Healthy"), rolling([0, 0, 0], AFTER), None)]
+    #[case::new_values_crash("Failed", Some("Healthy"), crashing(BEFORE), Some(false))]
+    #[case::new_values_hang("Broken", Some("Healthy"), rolling([2, 1, 1], BEFORE), Some(false))]
+    #[case::values_are_corrected("Broken", Some("Healthy"), rolling([2, 1, 1], AFTER), None)]
+    #[case::the_correction_crashes("Broken", Some("Healthy"), crashing(AFTER), Some(false))]
+    #[case::the_correction_works("Failed", Some("Healthy"), finished(1, AFTER), None)]
+    #[case::helm_has_left_the_pods("Failed", Some("Healthy"), finished(0, AFTER), Some(false))]
+    #[case::failed("Broken", Some("Failed"), rolling([2, 1, 1], BEFORE), Some(false))]
+    #[case::failed_and_corrected("Broken", Some("Failed"), rolling([2, 1, 1], AFTER), None)]
+    #[case::first_install_hangs("Broken", None, rolling([1, 1, 0], BEFORE), Some(false))]
+    #[case::first_install_is_corrected("Broken", None, rolling([2, 1, 0], AFTER), None)]
+    #[case::ready_on_the_earlier_image("Ready", None, unseen(), None)]
+    #[case::failed_on_the_earlier_image("Failed", None, unseen(), None)]
+    fn only_pods_of_the_present_template_count(
+        #[case] state: &str,
+        #[case] verdict: Option<&str>,
+        #[case] workload: WorkloadState,
+        #[case] expected: Option<bool>,
+    ) {
+        let arrival = workload.judge(&summary(state), verdict.map(release).as_ref());
+
+        let has_arrived = (arrival != Arrival::Pending).then_some(arrival == Arrival::Arrived);
+        assert_eq!(has_arrived, expected, "{arrival:?}");
+    }
+}
