@@ -1,4 +1,4 @@
-# The account of a CI job that runs Helm with `belay`, and then `kubectl release deploy`.
+# The account of a CI job that runs Helm with `belay`, and `kubectl release deploy`.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

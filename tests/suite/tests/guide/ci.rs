@@ -16,8 +16,10 @@ use belay_testkit::{
     cluster::{Options, PrivateCluster},
 };
 use flate2::Compression;
+use futures::future::try_join_all;
 use rstest::rstest;
 use serde_json::Value;
+use tempfile::TempDir;
 use tokio::process::Command;
 
 use super::{bed::Bed, session::top, stories};
@@ -72,8 +74,19 @@ impl Job {
 
 /// Puts a program's archive where the job downloads it, and returns its checksum.
 fn serve_archive(runner: &Path, program: &str) -> Result<String> {
+    serve_as(runner, program, fs::read(beside_test(program)?)?)
+}
+
+/// Like `serve_archive`, with a script that starts the program. A story runs dozens of jobs, which
+/// would otherwise spend most of their time on unpacking debug builds.
+fn serve_script(runner: &Path, program: &str) -> Result<String> {
+    let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", beside_test(program)?.display());
+    serve_as(runner, program, script.into_bytes())
+}
+
+fn serve_as(runner: &Path, program: &str, content: Vec<u8>) -> Result<String> {
     let mut archive = Archive::default();
-    archive.program(program, fs::read(beside_test(program)?)?);
+    archive.program(program, content);
     let archive = archive.pack(Compression::none())?;
     let name = Platform { os: "linux", arch: "amd64" }.archive(program);
     fs::write(runner.join(name), &archive)?;
@@ -112,34 +125,83 @@ $ helm upgrade belay "$CHART" -n belay-system --reset-then-reuse-values --wait \
 ```
 "#;
 
-/// Each Helm gets its own operator, because a long message in the chat only counts its last lines.
+const KEEP: &str = "helmGuard=keep";
+
+/// A cluster with Belay, and a folder that serves the programs and the scripts of both jobs.
+struct Pipelines {
+    bed: Bed,
+    helm: Major,
+    /// The commands that tell a story where those files are.
+    preamble: String,
+    _served: TempDir,
+    _private: PrivateCluster,
+}
+
+impl Pipelines {
+    async fn start(helm: Major, values: &[&str]) -> Result<Self> {
+        let options = Options { mutating_policies: values.contains(&KEEP), ..Options::default() };
+        let private = PrivateCluster::start(options).await?;
+        let bed = Bed::installed_in(private.cluster, values).await?;
+
+        let served = tempfile::tempdir()?;
+        for name in ["github-commits", "github-image"] {
+            fs::write(served.path().join(name), Job::read(name)?.script)?;
+        }
+        let preamble = format!(
+            "```console\n$ served={}\n$ variables=(BELAY_VERSION={} BELAY_ARCHIVE_SHA256={} PLUGIN_ARCHIVE_SHA256={})\n```\n",
+            served.path().display(),
+            Job::read("github-commits")?.variables["BELAY_VERSION"],
+            serve_script(served.path(), "belay")?,
+            serve_script(served.path(), "kubectl-release")?,
+        );
+        Ok(Self { bed, helm, preamble, _served: served, _private: private })
+    }
+
+    async fn play(&self, name: &str) -> Result<()> {
+        let story = stories::read(&["ci/runner", &format!("ci/{name}")])?;
+        let text = format!("{}{story}", self.preamble);
+        let played = self.bed.play_with(name, &text, self.helm, "").await;
+        played.map(drop).with_context(|| format!("the story ci/{name}\n{}", self.bed.trouble()))
+    }
+}
+
 #[rstest]
 #[tokio::test]
-async fn the_job_for_commits_deploys_each_through_belay(
+async fn a_commits_chart_and_image_arrive_and_leave_together(
     #[values(Major::Three, Major::Four)] helm: Major,
 ) -> Result<()> {
-    let private = PrivateCluster::start(Options::default()).await?;
-    let bed = Bed::installed_in(private.cluster, &[]).await?;
-    bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;
+    let pipelines = Pipelines::start(helm, &[]).await?;
+    pipelines.bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;
 
-    let folder = tempfile::tempdir()?;
-    let job = Job::read("github-commits")?;
-    fs::write(folder.path().join("job"), &job.script)?;
-    let text = format!(
-        "```console\n$ served={}\n$ variables=(BELAY_VERSION={} BELAY_ARCHIVE_SHA256={} PLUGIN_ARCHIVE_SHA256={})\n```\n{}",
-        folder.path().display(),
-        job.variables["BELAY_VERSION"],
-        serve_archive(folder.path(), "belay")?,
-        serve_archive(folder.path(), "kubectl-release")?,
-        stories::read("commits")?
-    );
-    bed.play_with("commits", &text, helm, "").await.with_context(|| bed.trouble())?;
-
-    let chat = bed.chat_lines();
+    // This story runs alone, because a long message in the chat only counts its last lines.
+    pipelines.play("commits").await?;
+    let chat = pipelines.bed.chat_lines();
     let count = |text: &str| chat.iter().filter(|line| line.contains(text)).count();
-    let expected = [("was updated", 3), ("was rolled back", 2), ("stalled", 0)];
+    let expected = [("72c1fa8", 2), ("stalled", 0), ("instead of Helm", 0), ("Belay tries", 0)];
     assert_eq!(expected.map(|(text, _)| (text, count(text))), expected, "{chat:#?}");
-    Ok(())
+
+    try_join_all(["people", "group"].map(|name| pipelines.play(name))).await?;
+    pipelines.play("no-operator").await
+}
+
+#[rstest]
+#[tokio::test]
+async fn a_job_lets_belay_deploy_each_image(
+    #[values(Major::Three, Major::Four)] helm: Major,
+) -> Result<()> {
+    let pipelines = Pipelines::start(helm, &[]).await?;
+    try_join_all(["image", "two-steps"].map(|name| pipelines.play(name))).await.map(drop)
+}
+
+#[rstest]
+#[tokio::test]
+async fn exhaustive_the_guard_lets_both_jobs_pass(
+    #[values(Major::Three, Major::Four)] helm: Major,
+    #[values("helmGuard=deny", KEEP)] guard: &str,
+) -> Result<()> {
+    let pipelines = Pipelines::start(helm, &[guard]).await?;
+    let stories = ["people", "image", "two-steps"];
+    try_join_all(stories.map(|name| pipelines.play(name))).await.map(drop)
 }
 
 /// Installs the release `web` at 1.0.0, and waits until that version is healthy.

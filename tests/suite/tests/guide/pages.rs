@@ -24,14 +24,24 @@ use super::{
 const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
-const INSTALLED: &[&str] =
-    &["charts", "deploy", "git", "hold", "manifests", "pipelines", "rollback", "troubleshooting"];
+const INSTALLED: &[&str] = &[
+    "charts",
+    "ci",
+    "deploy",
+    "git",
+    "hold",
+    "manifests",
+    "pipelines",
+    "rollback",
+    "troubleshooting",
+];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
 
 #[rstest]
 #[case("charts")]
+#[case("ci")]
 #[case("deploy")]
 #[case("git")]
 #[case("hold")]

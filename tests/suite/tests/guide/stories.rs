@@ -11,15 +11,15 @@ use belay_suite::{
 use belay_testkit::cluster::{Options, PrivateCluster};
 use rstest::rstest;
 
-/// A story, with the beginning that all stories share.
-pub(super) fn read(name: &str) -> Result<String> {
+/// The files of a story, after the beginning that all stories share.
+pub(super) fn read(names: &[&str]) -> Result<String> {
     let read_file =
         |name| fs::read_to_string(top(&format!("tests/suite/tests/guide/stories/{name}.md")));
-    Ok(read_file("start")? + &read_file(name)?)
+    Ok(["start"].iter().chain(names).map(read_file).collect::<Result<_, _>>()?)
 }
 
 async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
-    let text = read(name)?;
+    let text = read(&[name])?;
     let suffix = if major == Major::Three { "-3" } else { "-4" };
     let played = bed.play_with(name, &text, major, suffix).await;
     played.map(drop).with_context(|| format!("the story {name}\n{}", bed.trouble()))

@@ -49,7 +49,7 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
     for workflow in fs::read_dir(cargo.root().join(".github/workflows"))? {
         actionlint.arg(workflow?.path());
     }
-    for example in ["github", "github-commits", "github-values"] {
+    for example in ["github", "github-commits", "github-image", "github-values"] {
         actionlint.arg(format!("docs/examples/ci/{example}.yaml"));
     }
     Ok([("actionlint", actionlint), ("type check for macOS and Windows", check)])
