@@ -6,8 +6,8 @@
 use belay_api::{Open, Release, gates::Verdict};
 
 use super::{
-    kept::{KeptImage, compare, is_higher, is_same_version, version_of},
     parse_image, tag_of,
+    versions::{compare, is_higher, is_same_version, version_of},
 };
 
 /// What is known about the chart's tag for a followed container.
@@ -88,35 +88,12 @@ impl<'a> TagFacts<'a> {
     }
 }
 
-/// Lets a workload without pods take what is known about a tag from another one that has the same
-/// images, or is in its group.
-pub fn share_between_workloads(kept: &mut [KeptImage]) {
-    let tried: Vec<_> =
-        kept.iter().filter(|image| image.chart_tag != ChartTag::Untried).cloned().collect();
-    for image in kept.iter_mut().filter(|image| image.chart_tag == ChartTag::Untried) {
-        let same = tried.iter().find(|other| {
-            let is_in_group = image.group.is_some()
-                && image.group == other.group
-                && image.namespace == other.namespace;
-            let has_same_images = image.chart == other.chart && image.live == other.live;
-            has_same_images
-                || (is_in_group
-                    && has_same_repository(&image.chart, &image.live)
-                    && tag_of(&image.chart) == tag_of(&other.chart)
-                    && tag_of(&image.live) == tag_of(&other.live))
-        });
-        if let Some(same) = same {
-            image.chart_tag = same.chart_tag;
-        }
-    }
-}
-
 /// The images as the operator applied them, before admission control could change them.
 fn images(release: &Release) -> impl Iterator<Item = &str> {
     release.status.iter().flat_map(|status| &status.images).map(|image| image.asked.as_str())
 }
 
-fn has_same_repository(left: &str, right: &str) -> bool {
+pub(crate) fn has_same_repository(left: &str, right: &str) -> bool {
     let repository = |image| parse_image(image).map(|image| image.repository().clone());
     repository(left) == repository(right)
 }

@@ -3,10 +3,11 @@
 use belay_ownership::{
     Element, Entry, FieldPath, Identity, Operation, Ownership, Problem, ReadError, Schema,
 };
+use belay_workload::loan::owners_after_return;
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
-use super::{Settings, is_secret, loan::owners_after_return, object::is_image_field};
+use super::{Settings, is_secret, object::is_image_field};
 
 /// The fields that Helm adds to each object after the post-renderer has run.
 const ADDED_BY_HELM: [&[&str]; 4] = [

@@ -5,13 +5,13 @@
 
 use std::fmt;
 
-use belay_workload::{ContainerName, WorkloadKind};
+use belay_workload::{ContainerName, WorkloadKind, loan::BORROWER};
 use json_patch::{
     AddOperation, PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf,
 };
 use serde_json::{Value, json};
 
-use super::{Settings, loan::BORROWER};
+use super::Settings;
 
 /// A part of a workload that gets another owner.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,8 +4,6 @@
 //! new container or group member for which the chart renders the same image must not start on the
 //! chart's old version.
 
-mod versions;
-
 use std::cmp::Ordering;
 
 use belay_api::shell::quote;
@@ -14,11 +12,11 @@ use belay_workload::{
     version::Version,
 };
 
-pub use self::versions::{compare, is_higher, is_same_version};
-pub(crate) use self::versions::{is_pinned, version_of, without_needless_digest};
+pub use super::versions::{compare, is_higher, is_same_version};
+pub(crate) use super::versions::{is_pinned, version_of, without_needless_digest};
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
-    chart_tag::{ChartTag, is_same_image},
+    chart_tag::{ChartTag, has_same_repository, is_same_image},
     history::ChartChange,
     parse_image, tag_of,
 };
@@ -345,6 +343,29 @@ fn job_name(cron_job: &str, image: &str) -> String {
 /// Formats the option of Helm that accepts the image of one workload.
 pub(crate) fn accept_option(workload: &str) -> String {
     quote(&format!("--post-renderer-args=--accept-image={workload}")).into_owned()
+}
+
+/// Lets a workload without pods take what is known about a tag from another one that has the same
+/// images, or is in its group.
+pub fn share_between_workloads(kept: &mut [KeptImage]) {
+    let tried: Vec<_> =
+        kept.iter().filter(|image| image.chart_tag != ChartTag::Untried).cloned().collect();
+    for image in kept.iter_mut().filter(|image| image.chart_tag == ChartTag::Untried) {
+        let same = tried.iter().find(|other| {
+            let is_in_group = image.group.is_some()
+                && image.group == other.group
+                && image.namespace == other.namespace;
+            let has_same_images = image.chart == other.chart && image.live == other.live;
+            has_same_images
+                || (is_in_group
+                    && has_same_repository(&image.chart, &image.live)
+                    && tag_of(&image.chart) == tag_of(&other.chart)
+                    && tag_of(&image.live) == tag_of(&other.live))
+        });
+        if let Some(same) = same {
+            image.chart_tag = same.chart_tag;
+        }
+    }
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ pub mod review;
 pub mod rollback;
 pub mod rollout;
 mod settings;
+mod versions;
 
 use belay_workload::image::ImageRef;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    Followed, ImageDecision, ImageVerdict, LiveState, chart_tag,
+    Followed, ImageDecision, ImageVerdict, LiveState,
     chart_value::ChartValue,
     kept::{self, Following, KeptImage},
     recreated,
@@ -261,7 +261,7 @@ pub(super) fn kept_images(
         }
     }
 
-    chart_tag::share_between_workloads(&mut kept);
+    kept::share_between_workloads(&mut kept);
 
     // A new member has no earlier image. It counts as changed if the image that it copies does.
     for (index, (workload, container)) in containers.into_iter().enumerate() {
