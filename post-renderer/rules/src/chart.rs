@@ -138,7 +138,7 @@ impl ChartWorkload {
     }
 
     /// The containers that the operator will update. The first one's image stands for the workload.
-    pub(crate) fn followed(&self) -> Vec<&LiveContainer> {
+    pub fn followed(&self) -> Vec<&LiveContainer> {
         if !self.is_followable()
             || self.setting(AnnotationKey::Repo).is_none()
             || self.setting(AnnotationKey::Mode) == Some(Mode::Observe.as_str())

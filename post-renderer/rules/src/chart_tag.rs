@@ -6,7 +6,7 @@
 use belay_api::{Open, Release, gates::Verdict};
 
 use super::{
-    parse_image, tag_of,
+    parse_image,
     versions::{compare, is_higher, is_same_version, version_of},
 };
 

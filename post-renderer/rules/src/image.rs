@@ -5,8 +5,8 @@
 //! *preserves* the image by writing the live one into the manifest, or it *strips* the field.
 //!
 //! Preserving is always safe, but stripping is not. An image is stripped only if Helm is known to
-//! use server-side apply, another manager owns the image, and none of the [`hooks`](crate::hooks)
-//! runs first.
+//! use server-side apply, another manager owns the image, and no hook that runs first is a
+//! [risk](crate::hook_risk).
 
 use belay_workload::{image::is_writable, is_helm};
 

@@ -22,6 +22,7 @@ mod field;
 pub mod forecast;
 pub mod handover;
 pub mod history;
+pub mod hook_risk;
 pub mod hooks;
 mod image;
 pub mod jobs;

@@ -40,6 +40,8 @@ pub struct Record {
     pub chart_version: String,
     /// The manifest that was applied, after any post-renderer.
     pub manifest: String,
+    /// The manifests of all hooks.
+    pub hooks: Vec<String>,
     /// The manifests of the hooks, except those that get their image from `belay-image`.
     pub hooks_with_chart_image: Vec<String>,
     /// The manifests of all hooks that run before or after an upgrade.
@@ -74,7 +76,7 @@ impl Record {
         self.status == "uninstalled"
     }
 
-    pub(crate) fn has_failed(&self) -> bool {
+    pub fn has_failed(&self) -> bool {
         self.status == "failed"
     }
 
@@ -191,6 +193,7 @@ impl From<RawRecord> for Record {
         let metadata = raw.chart.metadata.unwrap_or_default();
         let mut sources = vec![metadata.app_version, metadata.version.clone()];
         let mut hooks = raw.hooks.unwrap_or_default();
+        let all_hooks = hooks.iter().map(|hook| hook.manifest.clone()).collect();
         let upgrade_hooks = hooks
             .iter()
             .filter(|hook| hook.events.iter().flatten().any(|event| event.ends_with("-upgrade")))
@@ -237,6 +240,7 @@ impl From<RawRecord> for Record {
             chart: metadata.name,
             chart_version: metadata.version,
             manifest: raw.manifest.unwrap_or_default(),
+            hooks: all_hooks,
             hooks_with_chart_image: hooks.into_iter().map(|hook| hook.manifest).collect(),
             upgrade_hooks,
             stored_size: 0,

@@ -85,6 +85,23 @@ impl Replicas {
         self.is_unset(settings) && !self.is_owned_by_helm(settings) && deployed_has_none()
     }
 
+    /// Whether to strip a count that equals the chart's, because an autoscaler has returned to it.
+    /// In a revision, that count would conflict with a rollback once the autoscaler has moved on.
+    pub fn is_equal_by_chance(&self, settings: &Settings) -> bool {
+        self.chart == self.live
+            && !self.may_start_or_stop()
+            && is_set_by_autoscaler(&self.owners)
+            && settings.how_to_keep() == FieldDecision::Strip
+    }
+
+    /// Whether a server-side rollback to the `stored` count would conflict after this upgrade. It
+    /// does not if the upgrade itself changes the count, because Helm then owns it.
+    pub fn conflicts_with(&self, stored: i64, is_kept: bool, settings: &Settings) -> bool {
+        stored != self.live
+            && (is_kept || !self.differ())
+            && self.owners.iter().any(|owner| !settings.is_helm(owner))
+    }
+
     /// Whether the chart renders no count, and Helm does not replace the whole workload.
     fn is_unset(&self, settings: &Settings) -> bool {
         self.chart.is_null() && !settings.force_replace
@@ -152,8 +169,8 @@ impl Replicas {
     }
 
     fn keep(&self, workload: ObjectName<'_>, reason: String, settings: &Settings) -> FieldVerdict {
-        // If Helm owns the field, stripping it would reset the count to 1.
-        let decision = if self.is_owned_by_helm(settings) {
+        // Stripping a field that Helm owns resets the count to 1, unless the autoscaler shares it.
+        let decision = if self.is_owned_by_helm(settings) && !is_set_by_autoscaler(&self.owners) {
             FieldDecision::Preserve
         } else {
             settings.how_to_keep()
@@ -296,7 +313,8 @@ pub(crate) fn how_to_start(workload: ObjectName<'_>, chart: &Value, settings: &S
     )
 }
 
-/// Decides replicas that [differ](Replicas::differ). Returns `None` if the chart merely changes a
+/// Decides replicas that [differ](Replicas::differ), or are
+/// [equal by chance](Replicas::is_equal_by_chance). Returns `None` if the chart merely changes a
 /// count that Helm set.
 pub fn decide(
     workload: ObjectName<'_>,

@@ -4,6 +4,7 @@
 //! lacks it. A rollback runs no post-renderer. A stripped field survives it only while the object
 //! exists and a manager other than Helm owns the field.
 
+mod stale;
 mod way_back;
 
 use belay_api::shell::quote;
@@ -12,7 +13,10 @@ use belay_workload::WorkloadKind;
 use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
-pub use self::way_back::{ReplacedImage, how_to_go_back, how_to_undo_despite_conflict};
+pub use self::{
+    stale::{StaleCount, StaleField, StaleRevision},
+    way_back::{ReplacedImage, how_to_go_back, how_to_undo_despite_conflict},
+};
 use super::{
     ApplyMode, Comparison, FetchError, OwnershipError, Settings,
     chart_value::ChartValue,
@@ -72,6 +76,9 @@ fn stripped_with_comment(previous: PreviousObject<'_>) -> impl Iterator<Item = &
 pub struct Danger {
     /// False if it depends on what a hook does, or on something that could not be read.
     pub is_certain: bool,
+    /// Whether the rollback would lose the fields without this upgrade too. Refusing the upgrade
+    /// then saves nothing.
+    pub is_older: bool,
     pub sentence: String,
 }
 
@@ -112,8 +119,16 @@ enum UnknownObject {
 impl Upgrade<'_> {
     /// Says why a rollback to the previous revision would lose a stripped field, if it would.
     pub fn find_danger(self, settings: &Settings) -> Option<Danger> {
+        // An object that is gone already is no loss of this upgrade, which may bring it back.
+        let live = self.live.transpose()?;
+
         let mut lost = stripped_fields(self.previous);
-        let (is_certain, cause) = match self.find_loss(&mut lost, settings) {
+        let mut is_older = false;
+        let (is_certain, cause) = match self.find_loss(live, &mut lost, settings) {
+            Ok(Some(_)) if self.is_only_helms(&lost, settings) => {
+                is_older = true;
+                (true, "an earlier upgrade has given it back to Helm".to_owned())
+            }
             Ok(Some(cause)) => (true, cause.to_owned()),
             Ok(None) if settings.objects_may_be_deleted => {
                 // `find_loss` has emptied the list, but a deleted object loses every stripped
@@ -136,7 +151,7 @@ impl Upgrade<'_> {
             if is_certain { "would" } else { "may" },
             lost.iter().map(FieldPath::to_string).collect::<Vec<_>>().join(" and "),
         );
-        Some(Danger { is_certain, sentence })
+        Some(Danger { is_certain, is_older, sentence })
     }
 
     /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay
@@ -187,12 +202,11 @@ impl Upgrade<'_> {
     /// if the live object is unknown.
     fn find_loss(
         self,
+        live: Result<&Value, &FetchError>,
         lost: &mut Vec<FieldPath>,
         settings: &Settings,
     ) -> Result<Option<&'static str>, UnknownObject> {
-        let Some(live) = self.live.map_err(FetchError::clone)? else {
-            return Ok(Some("the object has been deleted since"));
-        };
+        let live = live.map_err(FetchError::clone)?;
         let Some(next) = self.next else {
             return Ok(if survives_removal(live) {
                 None
@@ -212,6 +226,18 @@ impl Upgrade<'_> {
             Some("the rollback would use client-side apply")
         } else {
             Some("this upgrade gives it back to Helm")
+        })
+    }
+
+    /// Whether nobody but Helm owns these fields before the upgrade, as after a failed one that has
+    /// created the object again.
+    fn is_only_helms(self, paths: &[FieldPath], settings: &Settings) -> bool {
+        let Ok(Some(live)) = self.live else { return false };
+        let Ok(comparison) = Comparison::new(self.previous.object(), live.clone()) else {
+            return false;
+        };
+        paths.iter().all(|path| {
+            !comparison.owners(path).is_empty() && !comparison.has_other_owner(path, settings)
         })
     }
 

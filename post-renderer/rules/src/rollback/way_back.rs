@@ -82,7 +82,7 @@ pub fn how_to_undo_despite_conflict(record: &Record, settings: &Settings) -> Str
     )
 }
 
-fn helm_rollback(record: &Record, settings: &Settings) -> String {
+pub(super) fn helm_rollback(record: &Record, settings: &Settings) -> String {
     let Record { name, revision, namespace, .. } = record;
     let arguments = format!("rollback {} {revision} -n {}", quote(name), quote(namespace));
     format!("{} --force-conflicts", settings.cluster_flags.helm(arguments))

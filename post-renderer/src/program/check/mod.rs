@@ -6,6 +6,7 @@ mod replacement;
 mod review;
 mod rollback;
 mod rollout;
+mod stale;
 mod validate;
 
 pub(super) use self::{

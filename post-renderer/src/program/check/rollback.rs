@@ -6,7 +6,8 @@
 //! upgrade is refused.
 //!
 //! A rollback to a revision with an older image conflicts with the operator, unless `belay` lends
-//! that image to Helm. Where it cannot, it names the flag that the rollback needs.
+//! that image to Helm. Where it cannot, it names the flag that the rollback needs. It lends no
+//! other field, so a conflict on one of those only gets a hint.
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
@@ -17,17 +18,18 @@ use belay_render_rules::{
     kept::KeptImage,
     record::Record,
     review::skew::Advice,
-    rollback::{self, Danger, LeftBehind, ReplacedImage, Upgrade},
+    rollback::{self, Danger, LeftBehind, ReplacedImage, StaleRevision, Upgrade},
 };
 use belay_workload::WorkloadKind;
 use memchr::memmem::Finder;
 use serde_json::json;
 
+use super::stale;
 use crate::{
     cluster::{FetchedObject, ObjectRef, WorkloadKey},
     helm::{Command, ServerSide},
     program::{
-        decide::Decisions,
+        decide::{Decisions, rolls_back_server_side},
         process::error::RunError,
         read::{Connection, Reader, Run},
     },
@@ -105,13 +107,17 @@ impl RollbackCheck<'_> {
         {
             // A failing rollback is only one flag away if the release was applied client-side.
             if object.record().next_apply == ApplyMode::ClientSide {
-                report.warn([rollback::FIRST_STRIP_WARNING.to_owned()]);
+                // `--strict` has never refused this for a chart with a hook.
+                let is_harmful = self.run.hooks.harmless.is_none();
+                let sentence = rollback::FIRST_STRIP_WARNING.to_owned();
+                report.advise(Advice { is_harmful, sentence });
             } else {
                 report.notes.push(rollback::FIRST_STRIP_WARNING.to_owned());
             }
         }
 
-        self.check_stripped(history, &stripped, output, report)?;
+        let is_in_danger = self.check_stripped(history, &stripped, output, report)?;
+        report.hint(self.describe_stale_fields(&deployed, is_in_danger));
         let objects = deployed.into_iter();
         Ok(objects.filter_map(|previous| self.check_outdated_image(previous, report)).collect())
     }
@@ -121,14 +127,45 @@ impl RollbackCheck<'_> {
         self.run.context.parent.helm().is_some_and(|helm| helm.rollback_on_failure)
     }
 
-    /// Checks each object of the deployed revision from which `belay` has stripped a field.
+    /// Whether a rollback to this revision, with this run's flags, uses server-side apply.
+    fn applies_server_side(&self, record: &Record) -> bool {
+        let is_told_otherwise = self.run.context.parent.helm().is_some_and(|helm| {
+            helm.rollback_on_failure && helm.server_side == Some(ServerSide::False)
+        });
+        !is_told_otherwise && rolls_back_server_side(self.run, record)
+    }
+
+    /// Names the fields other than images on which a rollback to these objects would conflict.
+    fn describe_stale_fields(
+        &self,
+        deployed: &[PreviousObject<'_>],
+        has_other_advice: bool,
+    ) -> Option<String> {
+        let Self { run, decisions, .. } = self;
+        let record = deployed.first()?.record();
+        if !self.applies_server_side(record) {
+            return None;
+        }
+
+        let revision = StaleRevision {
+            record,
+            counts: stale::find_counts(run, decisions, deployed),
+            fields: stale::find_fields(run, decisions, deployed),
+            stops_automatic_rollback: self.rolls_back_on_failure() && !run.settings.force_conflicts,
+            has_other_advice,
+        };
+        revision.describe(&run.settings)
+    }
+
+    /// Checks each object of the deployed revision from which `belay` has stripped a field. Returns
+    /// whether it has reported a danger, and with it another way back.
     fn check_stripped(
         &self,
         history: &History,
         stripped: &[PreviousObject<'_>],
         output: &[u8],
         report: &mut Report,
-    ) -> Result<(), RunError> {
+    ) -> Result<bool, RunError> {
         let Run { observed, settings, is_helm_4, .. } = self.run;
         let references: Vec<_> = stripped
             .iter()
@@ -140,6 +177,7 @@ impl RollbackCheck<'_> {
         let rolls_back_on_failure = self.rolls_back_on_failure();
 
         let mut dangers = Vec::new();
+        let mut has_reported = false;
         for (&previous, live) in
             stripped.iter().zip(self.reader.read_objects(observed, &references))
         {
@@ -164,10 +202,13 @@ impl RollbackCheck<'_> {
             }
 
             match upgrade.find_danger(settings) {
-                Some(danger) if danger.is_certain && rolls_back_on_failure => {
+                Some(danger) if danger.is_certain && !danger.is_older && rolls_back_on_failure => {
                     dangers.push(danger.sentence);
                 }
-                Some(danger) => self.report_danger(&danger, previous, report),
+                Some(danger) => {
+                    self.report_danger(&danger, previous, report);
+                    has_reported = true;
+                }
                 None => {}
             }
         }
@@ -178,7 +219,7 @@ impl RollbackCheck<'_> {
             let advice = self.how_to_go_back(first.record());
             return Err(RunError::RollbackWouldFail { dangers, advice });
         }
-        Ok(())
+        Ok(has_reported)
     }
 
     fn report_danger(&self, danger: &Danger, previous: PreviousObject<'_>, report: &mut Report) {
@@ -191,7 +232,8 @@ impl RollbackCheck<'_> {
         if verdicts.any(|verdict| verdict.is_accepted) {
             report.hint([format!("a rollback to revision {} may fail; {advice}", record.revision)]);
         } else {
-            report.warn([format!("{}; {advice}", danger.sentence)]);
+            let sentence = format!("{}; {advice}", danger.sentence);
+            report.advise(Advice { is_harmful: !danger.is_older, sentence });
         }
     }
 
@@ -301,11 +343,7 @@ impl RollbackCheck<'_> {
         previous: PreviousObject<'_>,
         outdated: &KeptImage,
     ) -> Option<&WorkloadKey> {
-        let Run { context, settings, .. } = self.run;
-        let is_client_side = context.parent.helm().is_some_and(|helm| {
-            helm.rollback_on_failure && helm.server_side == Some(ServerSide::False)
-        });
-        if settings.force_conflicts || is_client_side {
+        if self.run.settings.force_conflicts || !self.applies_server_side(previous.record()) {
             return None;
         }
 

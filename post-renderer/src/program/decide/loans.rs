@@ -38,7 +38,7 @@ impl<'a> PodVerdicts<'a> {
 
 /// Whether Helm 4 uses server-side apply for a rollback to this revision. It applies in the same
 /// way as it did then, except that an automatic rollback inherits the upgrade's flag.
-fn rolls_back_server_side(run: &Run<'_>, record: &Record) -> bool {
+pub(crate) fn rolls_back_server_side(run: &Run<'_>, record: &Record) -> bool {
     let helm = run.context.parent.helm();
     let is_inherited = helm
         .is_some_and(|helm| helm.rollback_on_failure && helm.server_side == Some(ServerSide::True));

@@ -21,6 +21,7 @@ use serde_json::{Map, Value};
 pub(super) use self::{
     fields::{DecidedField, FieldLocation},
     images::PodVerdicts,
+    loans::rolls_back_server_side,
     writes::WorkloadPatches,
 };
 use crate::{

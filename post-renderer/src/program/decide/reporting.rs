@@ -1,13 +1,13 @@
 //! Puts the decisions into the report, with the warnings that concern the whole run.
 
-use belay_render_rules::{ApplyMode, ImageDecision, Settings};
+use belay_render_rules::{ApplyMode, ImageDecision, Settings, rollback::stripped_fields};
 
 use super::Decisions;
 use crate::{
     helm::ParseProblem,
     program::{
         cli::Fields,
-        read::{DetectedApply, Run},
+        read::{DetectedApply, NamedRisk, Run},
     },
     report::{Fact, Line, Report},
 };
@@ -15,11 +15,12 @@ use crate::{
 impl Decisions<'_> {
     pub(super) fn add_to_report(&self, run: &Run<'_>, report: &mut Report) {
         self.report_apply_method(run, report);
+        self.report_hooks(run, report);
         self.report_verdicts(report);
         warn_about_options(run, report);
     }
 
-    /// Reports how Helm applies, and the hooks that make stripping unsafe.
+    /// Reports how Helm applies.
     fn report_apply_method(&self, run: &Run<'_>, report: &mut Report) {
         if let Some(DetectedApply { method, source }) = &run.observed.apply {
             let word = match method {
@@ -31,12 +32,26 @@ impl Decisions<'_> {
             };
             report.apply = word.map(|word| Fact::new(word, source));
         }
+    }
 
-        if let Some(hook) = &run.hooks.before_apply {
-            let note = format!("nothing is stripped, because {hook} may run before Helm applies");
-            report.notes.push(note);
+    /// Reports what the hooks mean for stripping.
+    fn report_hooks(&self, run: &Run<'_>, report: &mut Report) {
+        if let Some(NamedRisk { hook, risk }) = &run.hooks.before_apply {
+            report.notes.push(format!(
+                "nothing is stripped, because {hook} may delete an object before Helm applies it: \
+                 {risk}"
+            ));
         }
-        if let Some(hook) = &run.hooks.before_rollback
+        if let Some(hook) = &run.hooks.harmless {
+            report.hint(describe_possible_deletion(run, hook));
+            if self.strips() {
+                report.notes.push(format!(
+                    "{hook} counts as harmless. If it does delete a workload, give belay \
+                     --mode=preserve"
+                ));
+            }
+        }
+        if let Some(NamedRisk { hook, .. }) = &run.hooks.before_rollback
             && self.strips()
         {
             report.warn([format!(
@@ -74,6 +89,21 @@ impl Decisions<'_> {
             }
         }
     }
+}
+
+/// Names the hook if a failed upgrade has left a workload missing, because that is what happens if
+/// a hook that counts as harmless deletes it.
+fn describe_possible_deletion(run: &Run<'_>, hook: &str) -> Option<String> {
+    let missing = run.non_hook_workloads().find(|workload| {
+        workload.is_missing()
+            && workload.revisions.last().is_some_and(|newest| {
+                newest.record().has_failed() && !stripped_fields(*newest).is_empty()
+            })
+    })?;
+    Some(format!(
+        "{missing} is gone after a failed upgrade, and is created again. If {hook} has deleted it, \
+         give belay --mode=preserve in every upgrade, or that will happen again"
+    ))
 }
 
 /// Warns of options and command lines that may not do what their user thinks.

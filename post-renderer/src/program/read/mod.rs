@@ -14,6 +14,7 @@ mod workload;
 use self::observed::RecordsError;
 pub(super) use self::{
     apply::is_from_helm_4,
+    hooks::NamedRisk,
     observed::{DetectedApply, Observed, is_always_read},
     reader::{Connection, Reader, observe},
     related::{RelatedObjects, ScaledWorkload, SharedObject, TargetKey, may_be_a_job},

@@ -24,7 +24,7 @@ use crate::{
     scan::{HOOK_ANNOTATION, Object, ParsedObjects},
 };
 
-/// A workload whose rendered and live replicas differ.
+/// A workload whose rendered and live replicas differ, or are equal only by chance.
 pub(crate) struct ScaledWorkload<'a> {
     pub(crate) workload: &'a Workload<'a>,
     pub(crate) replicas: Replicas,
@@ -192,9 +192,22 @@ impl<'a> RelatedObjects<'a> {
         let mut rendered = None;
         let mut lists = AutoscalerLists::new();
         for workload in run.non_hook_workloads() {
-            let Some(replicas) = changed_replicas(run, workload)? else { continue };
+            let Some(replicas) = replicas_to_decide(run, workload)? else { continue };
             let rendered = rendered.get_or_insert_with(|| rendered_autoscalers(run, report));
-            let autoscaler = search_autoscalers(run, reader, workload, rendered, &mut lists);
+            let rendered: Vec<_> = rendered
+                .iter()
+                .filter(|object| run.observed.object_ref(object).namespace == workload.namespace)
+                .map(|object| &object.value)
+                .collect();
+
+            // An equal count is not worth a request, so only the chart's own autoscaler counts.
+            let kind = workload.scanned.kind.as_str();
+            let in_chart = replicas::find_autoscaler(rendered.clone(), kind, workload.name());
+            let autoscaler = match in_chart {
+                Some(autoscaler) => Ok(Some(autoscaler)),
+                None if !replicas.differ() => continue,
+                None => search_autoscalers(run, reader, workload, &rendered, &mut lists),
+            };
             self.scaled.push(ScaledWorkload { workload, replicas, autoscaler });
         }
 
@@ -280,8 +293,11 @@ fn has_changed_tag(run: &Run<'_>, workload: &Workload<'_>) -> bool {
     })
 }
 
-/// Returns the replicas of a workload if the upgrade would change them.
-fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Replicas>, RunError> {
+/// Returns the replicas of a workload if the upgrade would change them, or store an autoscaler's.
+fn replicas_to_decide(
+    run: &Run<'_>,
+    workload: &Workload<'_>,
+) -> Result<Option<Replicas>, RunError> {
     if let Some(Err(cause)) = workload.fetched {
         let workload = workload.to_string();
         return Err(RunError::UnreadableReplicas { workload, cause: cause.clone() });
@@ -294,29 +310,24 @@ fn changed_replicas(run: &Run<'_>, workload: &Workload<'_>) -> Result<Option<Rep
     let had_none =
         || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
     let is_changed = count.differ() && !count.is_untouched(&run.settings, had_none);
-    Ok(if is_changed { Some(count) } else { None })
+    Ok(if is_changed || count.is_equal_by_chance(&run.settings) { Some(count) } else { None })
 }
 
-/// Looks for a workload's autoscaler in the chart, and then among the live ones that outlast the
-/// upgrade. An autoscaler in the chart saves the requests.
+/// Looks for a workload's autoscaler among the live ones that outlast the upgrade. `rendered` are
+/// the chart's autoscalers in its namespace.
 fn search_autoscalers<'a>(
     run: &Run<'_>,
     reader: &Reader,
     workload: &Workload<'a>,
-    rendered: &[Object],
+    rendered: &[&Value],
     lists: &mut AutoscalerLists<'a>,
 ) -> AutoscalerSearch {
     let kind = workload.scanned.kind.as_str();
     let namespace = workload.namespace;
     let name = workload.name();
-    let rendered: Vec<_> = rendered
-        .iter()
-        .filter(|object| run.observed.object_ref(object).namespace == namespace)
-        .map(|object| &object.value)
-        .collect();
     let history = || run.revisions.history.as_ref().ok();
 
-    let mut search = Ok(replicas::find_autoscaler(rendered.iter().copied(), kind, name));
+    let mut search = Ok(None);
     for resource in AUTOSCALERS {
         if matches!(search, Ok(Some(_))) {
             break;
@@ -328,7 +339,7 @@ fn search_autoscalers<'a>(
         let listed = list.as_ref().map_err(FetchError::clone).map(|list| {
             let staying = list.iter().filter(|live| {
                 replicas::find_autoscaler([*live], kind, name).is_some()
-                    && !replicas::is_removed_by_upgrade(live, &rendered, history, &run.settings)
+                    && !replicas::is_removed_by_upgrade(live, rendered, history, &run.settings)
             });
             replicas::find_autoscaler(staying, kind, name)
         });

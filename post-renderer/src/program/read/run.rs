@@ -88,12 +88,6 @@ impl<'a> Run<'a> {
         let helm = context.parent.helm();
         let is_helm_4 = is_from_helm_4(manifest);
         let apply = observed.apply.as_ref().map_or(ApplyMode::Unknown, |apply| apply.method);
-        // Hooks only matter for stripping, which needs server-side apply.
-        let hooks = if apply == ApplyMode::ServerSide {
-            Hooks::find(context, manifest, observed)
-        } else {
-            Hooks::default()
-        };
 
         let workloads: Vec<_> = manifest
             .workloads
@@ -102,6 +96,13 @@ impl<'a> Run<'a> {
             .collect();
         let followed = workloads.iter().flat_map(Workload::followed_containers);
         let images: BTreeSet<_> = followed.map(|container| &container.image).collect();
+
+        // Hooks only matter for stripping, which needs server-side apply.
+        let hooks = if apply == ApplyMode::ServerSide {
+            Hooks::find(context, manifest, observed, &workloads)
+        } else {
+            Hooks::default()
+        };
 
         let settings = Settings {
             mode: cli.mode.into(),

@@ -261,6 +261,13 @@ impl<'a> Workload<'a> {
             .filter(|container| self.following(container) != Following::No)
     }
 
+    /// Whether a followed container has this image, in the chart or in the cluster.
+    pub(crate) fn follows_image(&self, image: &str) -> bool {
+        self.followed_containers().any(|container| {
+            container.image.as_deref() == Some(image) || self.live_image(container) == Some(image)
+        })
+    }
+
     /// The live containers that the chart does not have.
     pub(crate) fn dropped_containers(&self) -> impl Iterator<Item = &'a LiveContainer> {
         let rendered: Vec<_> = self.scanned.containers.iter().map(Container::full_name).collect();

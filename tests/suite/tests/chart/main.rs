@@ -9,6 +9,7 @@ mod crds;
 mod egress;
 mod failover;
 mod guard;
+mod hooks;
 mod hosted;
 mod kinds;
 mod migrations;

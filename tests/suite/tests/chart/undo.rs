@@ -11,20 +11,20 @@ const ACCEPT: &str = "--post-renderer-args=--accept-image";
 const STRICT: &str = "--post-renderer-args=--strict";
 
 impl Story {
-    async fn says(&self, words: &str) -> Result<String> {
+    pub(crate) async fn says(&self, words: &str) -> Result<String> {
         let ended = self.helm(words).await?;
         ensure!(ended.status.success(), "{ended:?}");
         Ok(ended.stderr)
     }
 
-    async fn has_motd(&self, motd: &str) -> Result<()> {
+    pub(crate) async fn has_motd(&self, motd: &str) -> Result<()> {
         assert_eq!(self.kubectl("get deploy/web -o=jsonpath={..env..value}").await?, motd);
         Ok(())
     }
 
     /// `belay` lends no image during a rollout. The target's status does not show its end, because
     /// it lags behind a repair, and because a rollback does not wait for the old pods to go.
-    async fn finishes_its_rollout(&self) -> Result<()> {
+    pub(crate) async fn finishes_its_rollout(&self) -> Result<()> {
         self.kubectl("rollout status deploy/web --timeout=2m").await.map(drop)
     }
 

@@ -52,9 +52,24 @@ spec:
 ---
 {apiVersion: batch/v1, kind: Job, metadata: {name: broken, annotations: {helm.sh/hook: {{ has "early" $has | ternary "pre" "post" }}-upgrade}}, spec: {}}
 {{ end }}
+{{ if has "migration" $has }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: migration, annotations: {helm.sh/hook: pre-upgrade}}
+spec: {completions: 0, template: {spec: {restartPolicy: Never, containers: [{name: app, image: 'kiosk:1.0.0'}]}}}
+{{ end }}
+{{ if has "rights" $has }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: rights}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit}
+subjects: [{kind: ServiceAccount, name: default}]
+{{ end }}
 {{ with regexFind "p[a-z]+-[a-z]+" "VALUE" }}
 ---
-{apiVersion: v1, kind: ConfigMap, metadata: {name: hook, annotations: {helm.sh/hook: {{ . }} }}}
+{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: hook, annotations: {helm.sh/hook: {{ . }} }}}
 {{ end }}
 "#,
     "deployments {.items[*].metadata.name}/{.items[*].spec.replicas}/{.items[*].spec..image}",
@@ -136,7 +151,8 @@ data:
 #[rstest]
 #[case::a_hook_deletes_the_workload(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), Silent, UPDATE, SCALE_TO_7,
-    Hooked("2 hpa", DEFAULT, "delete deployment/kiosk", "kiosk/7/kiosk:1.6.0"), Silent,
+    Hooked("2 hpa", DEFAULT, "delete deployment/kiosk", "kiosk/7/kiosk:1.6.0"),
+    Server(&[Warns("to 2, from 7 now")]), Client(&[Silent]),
 ])]
 #[case::exhaustive_only_a_hook_that_runs_first_prevents_a_strip(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2 pre-anything", DEFAULT, "kiosk/2/kiosk:1.6.0"),
@@ -148,6 +164,21 @@ data:
         Upgrade("2 pre-upgrade", "--post-renderer belay --post-renderer-args=--mode=strip", "kiosk/2/kiosk:1.6.0"),
         Says("preserve Deployment"), Warns("may be deleted during this upgrade"),
     ]),
+])]
+#[case::a_migration_prevents_a_strip_only_while_it_has_rights(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE,
+    Upgrade("2 migration rights", DEFAULT, "kiosk/2/kiosk:1.6.0"), Says("preserve Deployment"),
+    // Helm deletes the binding only after the hook has run.
+    Upgrade("2 migration", DEFAULT, "kiosk/2/kiosk:1.6.0"), Says("preserve Deployment"),
+    Server(&[Says("the RoleBinding rights gives rights to its account default")]),
+    Upgrade("2 migration", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Server(&[Says("strip Deployment")]), Client(&[Says("preserve Deployment")]),
+])]
+#[case::a_conflict_on_a_kept_field_is_announced(QUEUE, &[
+    Upgrade("10", ALL, "10"), TUNE,
+    Upgrade("10", "--post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--strict", "90"),
+    Server(&[Warns("would conflict on .data.depth of ConfigMap"), Warns("do not use `helm rollback`")]), Client(&[Silent]),
+    Upgrade("10", ALL, "90"), Silent,
 ])]
 #[case::exhaustive_a_hook_gets_the_digest_of_a_fixed_tag(MAIN, &[
     Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED),
@@ -253,7 +284,8 @@ data:
 #[case::exhaustive_a_kept_value_that_would_be_invalid(LIMITS, &[
     Upgrade("20", ALL, "2-20/low"),
     Kubectl(r#"patch hpa/kiosk --field-manager=planner -p {"metadata":{"labels":{"tier":"high"}},"spec":{"minReplicas":9}}"#),
-    Upgrade("10", ALL, "9-10/high"), Silent, Conflicts("5", ALL, "2-5/high"), Warns("the API server refuses the one from planner"),
+    Upgrade("10", ALL, "9-10/high"), Server(&[Warns("would conflict on")]), Client(&[Silent]),
+    Conflicts("5", ALL, "2-5/high"), Warns("the API server refuses the one from planner"),
 ])]
 #[case::exhaustive_the_old_release_lets_go(KIOSK, &[
     Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Name("heir"), Conflicts("2", TAKE, "kiosk/2/kiosk:1.0.0"), Silent,
@@ -280,8 +312,7 @@ data:
 ])]
 #[case::exhaustive_a_deleted_workload_is_created_again(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    Kubectl("delete deployment/kiosk"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
-    Server(&[Warns("has been deleted since")]),
+    Kubectl("delete deployment/kiosk"), Upgrade("2 pre-upgrade", ATOMIC, "kiosk/2/kiosk:1.0.0"), Silent,
 ])]
 #[case::exhaustive_autoscaling_is_switched_on_at_the_second_try(KIOSK, &[
     Upgrade("20", DEFAULT, "kiosk/20/kiosk:1.0.0"), Fails("hpa broken", DEFAULT, "kiosk/20/kiosk:1.0.0"),

@@ -39,7 +39,7 @@ spec:
       {{ if has "proxy" $has }}- {name: proxy, image: 'proxy:1'}{{ end }}
 {{ if has "hook" $has }}
 ---
-{apiVersion: v1, kind: ConfigMap, metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade}}}
+{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade}}}
 {{ end }}
 {{ if has "broken" $has }}
 ---

@@ -3,12 +3,11 @@
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::annotations::COPIES_LOST;
 use belay_ownership::Identity;
-use belay_render_rules::hooks::runs_first;
 
 use super::{
-    chart::{ChartImage, ContainerId, UnknownChartImage, annotation, readable_objects},
+    chart::{ChartImage, ContainerId, UnknownChartImage, annotation},
+    hooks::has_risky_hook,
     predict::{HelmVersion, PostRenderer, UpgradeInputs, UpgradeOutcome, predict},
-    record::Record,
     release::HelmRelease,
 };
 use crate::facts::live::{LiveContainer, LiveWorkload, tag};
@@ -61,7 +60,7 @@ impl Forecast {
         let chart_annotation = record.and_then(|record| annotation(record, wanted, &image_key));
 
         let inputs = UpgradeInputs {
-            has_hook_before_upgrade: record.is_some_and(has_hook_before_upgrade),
+            has_risky_hook: record.is_some_and(|record| has_risky_hook(record, live, prefix)),
             chart,
             method: record.map(|record| record.method),
             live_image: image,
@@ -118,12 +117,6 @@ impl Forecast {
         let live_tag = tag(&self.live_image);
         outcomes.map(|outcome| outcome.describe(&live_tag))
     }
-}
-
-fn has_hook_before_upgrade(record: &Record) -> bool {
-    let is_upgrade = Some(true);
-    let mut hooks = record.upgrade_hooks.iter().flat_map(|hook| readable_objects(hook));
-    hooks.any(|hook| runs_first(&hook, is_upgrade))
 }
 
 /// Formats one command's outcomes: one line if Helm 3 and 4 agree, otherwise two.

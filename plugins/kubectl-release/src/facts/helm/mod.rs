@@ -3,6 +3,7 @@
 pub mod chart;
 pub mod declared;
 pub mod forecast;
+mod hooks;
 pub mod predict;
 pub mod record;
 mod release;

@@ -38,9 +38,9 @@ pub struct UpgradeInputs<'a> {
     pub chart: Result<ChartImage, UnknownChartImage>,
     /// How the newest revision was applied, or `None` if the records cannot be read.
     pub method: Option<ApplyMethod>,
-    /// Whether a hook runs before Helm applies the workload. The hook might delete the workload, so
-    /// `belay` then does not remove the image from the manifest.
-    pub has_hook_before_upgrade: bool,
+    /// Whether a hook may delete the workload before Helm applies it. `belay` then does not remove
+    /// the image from the manifest.
+    pub has_risky_hook: bool,
     pub live_image: &'a str,
     /// The field managers that own the live image.
     pub owners: &'a [Identity],
@@ -213,7 +213,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
     let method = apply_method(inputs, version);
     let settings = Settings {
         apply: method,
-        objects_may_be_deleted: inputs.has_hook_before_upgrade,
+        objects_may_be_deleted: inputs.has_risky_hook,
         image_owners: vec![inputs.operator_manager.to_owned()],
         ..Settings::default()
     };
@@ -340,7 +340,7 @@ mod tests {
         UpgradeInputs {
             chart: Ok(sets("1.0.0")),
             method: Some(ServerSide),
-            has_hook_before_upgrade: false,
+            has_risky_hook: false,
             live_image: LIVE,
             owners,
             is_lent: false,
@@ -356,11 +356,7 @@ mod tests {
     fn a_hook_makes_helm_a_second_owner() {
         let owners = [owner("OP")];
         assert_eq!(
-            predict(
-                &UpgradeInputs { has_hook_before_upgrade: true, ..inputs(&owners) },
-                Four,
-                Belay
-            ),
+            predict(&UpgradeInputs { has_risky_hook: true, ..inputs(&owners) }, Four, Belay),
             Shares
         );
     }

@@ -3,6 +3,9 @@ kind: Deployment
 metadata:
   name: web
 spec:
+  {{- if .Values.autoscaled }}
+  replicas: 2
+  {{- end }}
   selector: {matchLabels: {app: web}}
   template:
     metadata:
@@ -47,11 +50,35 @@ spec: {}
 apiVersion: v1
 kind: Pod
 metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-delete-policy: hook-succeeded}}
-spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: "tools:1"}]}
+{{- $image := eq (toString .Values.waits) "followed" | ternary (print .Values.repository ":" .Values.tag) "tools:1" }}
+spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: "{{ $image }}"}]}
+{{- end }}
+{{- if .Values.migrates }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: web}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: db-migrate-hook, annotations: {helm.sh/hook: "pre-upgrade,pre-rollback"}}
+spec:
+  template:
+    spec:
+      serviceAccountName: web
+      restartPolicy: Never
+      containers: [{name: migrate, image: "{{ .Values.repository }}:{{ .Values.tag }}"}]
+{{- end }}
+{{- if .Values.autoscaled }}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: web}
+spec: {minReplicas: 2, maxReplicas: 6, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}}
 {{- end }}
 {{- if .Values.hook }}
 ---
-apiVersion: v1
-kind: ConfigMap
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
 metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade}}
 {{- end }}

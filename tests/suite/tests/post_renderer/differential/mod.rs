@@ -6,8 +6,9 @@
 //! to keep: an autoscaler's count, a Job's image if the chart's tag only rises towards the running
 //! one, or a field that the chart has not changed.
 //!
-//! With `belay`, an upgrade is undone without `--force-conflicts`. The flag is added only after a
-//! conflict, which must not be about an image of the operator's.
+//! Both sides undo an upgrade without `--force-conflicts`, and get that flag only after a conflict.
+//! `belay` must have announced each conflict that plain Helm does not meet, and none may be about
+//! an image of the operator's.
 //!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
 //! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
@@ -86,6 +87,8 @@ struct Comparison {
     writers: BTreeMap<String, Writer>,
     /// The warnings of `belay` in the last upgrade and in the failed ones just before it.
     warnings: String,
+    /// What the last upgrade said about conflicts of its rollback. That excuses nothing else.
+    announced_conflicts: String,
     /// Whether an upgrade has failed since the deployed revision.
     has_failed: bool,
 }
@@ -271,17 +274,20 @@ impl Comparison {
 
         let Action::Rollback(flags) = action else { return Ok(()) };
         let flags = flags.replace(unsupported_flag(target.server_side), "");
-        let force = if target.server_side { "--force-conflicts" } else { "" };
-        let forced = format!("{flags} {force}");
         let before = self.live().await?;
         let (plain_revision, belay_revision) = &target.revisions;
-        let (plain, mut belay) = try_join!(
-            self.plain.roll_back(plain_revision, &forced),
+        let (mut plain, mut belay) = try_join!(
+            self.plain.roll_back(plain_revision, &flags),
             self.belay.roll_back(belay_revision, &flags)
         )?;
-        if belay.stderr.contains(CONFLICT) {
+        if plain.stderr.contains(CONFLICT) || belay.stderr.contains(CONFLICT) {
             self.forbid_conflict_on_images(&target, &belay)?;
-            belay = self.belay.roll_back(belay_revision, &forced).await?;
+            self.forbid_silent_conflict(&target, &plain, &belay)?;
+            let forced = format!("{flags} --force-conflicts");
+            (plain, belay) = try_join!(
+                self.plain.roll_back(plain_revision, &forced),
+                self.belay.roll_back(belay_revision, &forced)
+            )?;
             // After a conflict, Helm forgets which objects the rollback should have deleted.
             for side in [&self.plain, &self.belay] {
                 side.delete_all_but(&target.chart).await?;
@@ -289,6 +295,28 @@ impl Comparison {
         }
         self.deployed = target;
         self.check_rollback(&before, [plain.status.success(), belay.status.success()], &belay).await
+    }
+
+    /// Fails if only the rollback with `belay` has met a conflict on an object, and the upgrade has
+    /// not said so. The line about an image names no object.
+    fn forbid_silent_conflict(
+        &self,
+        target: &Deployed,
+        plain: &Finished,
+        belay: &Finished,
+    ) -> Result<()> {
+        for (name, (kind, _)) in &target.chart {
+            let object = format!("/{name}");
+            let conflicts = |ended: &Finished| ended.stderr.contains(&format!("{object} "));
+            let is_announced = self.announced_conflicts.contains(&object)
+                || (kind.is_followed() && self.warnings.contains("if you need to undo"));
+            ensure!(
+                !conflicts(belay) || conflicts(plain) || is_announced,
+                "a silent conflict on {name} ({kind:?}): {}",
+                belay.stderr
+            );
+        }
+        Ok(())
     }
 
     /// Fails if undoing an upgrade has met a conflict on an image that the operator updates both in
@@ -395,7 +423,10 @@ impl Comparison {
         if !self.has_failed {
             self.warnings.clear();
         }
-        self.warnings += &alerts(&ended).join("\n");
+        let (conflicts, warnings): (Vec<_>, Vec<_>) =
+            alerts(&ended).into_iter().partition(|line| line.contains("would conflict on"));
+        self.announced_conflicts = conflicts.join("\n");
+        self.warnings += &warnings.join("\n");
         let is_disowned = !self.deployed.is_plain && self.warnings.contains("an earlier belay");
         ensure!(!is_disowned, "it disowns its revision: {}", self.warnings);
 
@@ -626,6 +657,7 @@ async fn play(mode: Mode, seed: usize) -> Result<usize> {
         deployed: Deployed::default(),
         writers: BTreeMap::new(),
         warnings: String::new(),
+        announced_conflicts: String::new(),
         has_failed: false,
     };
 

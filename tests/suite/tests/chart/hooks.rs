@@ -1,0 +1,154 @@
+//! A chart with a hook and an autoscaler, with the real operator and Helm 4's default flags.
+
+use anyhow::{Context as _, Result, ensure};
+use belay_testkit::tool::Finished;
+use rstest::rstest;
+
+use crate::story::{Story, Way};
+
+const STRICT: &str = "upgrade web CHART BELAY --post-renderer-args=--strict --set=autoscaled=true";
+
+impl Story {
+    /// Installs the chart with these values, and lets the operator update it to 1.0.1.
+    async fn autoscaled(guard: &str, values: &str) -> Result<Self> {
+        let story = Self::prepare("accidents", Way::Unforced, guard).await?;
+        story.says(&format!("install web CHART BELAY --set=autoscaled=true{values}")).await?;
+        story.bed.wait_for_healthy("web", "1.0.0").await?;
+        story.update("1.0.1").await?;
+        Ok(story)
+    }
+
+    /// The test bed has no metrics, so the test writes the count as the autoscaler would.
+    async fn scale(&self, count: u8) -> Result<()> {
+        let patch = "patch deploy/web --subresource=scale --field-manager=kube-controller-manager";
+        self.kubectl(&format!(r#"{patch} --type=merge -p {{"spec":{{"replicas":{count}}}}}"#))
+            .await?;
+        self.finishes_its_rollout().await
+    }
+
+    async fn has_state(&self, tag: &str, count: u8, motd: &str) -> Result<()> {
+        self.rests_on(tag).await?;
+        let live = self.kubectl("get deploy/web -o=jsonpath={.spec.replicas}").await?;
+        assert_eq!(live, count.to_string());
+        self.has_motd(motd).await?;
+        self.finishes_its_rollout().await
+    }
+
+    /// Runs an upgrade whose hook deletes the Deployment.
+    async fn is_deleted_during(&self, upgrade: &str) -> Result<Finished> {
+        let hook = async {
+            self.kubectl("wait --for=create pod/hook --timeout=2m").await?;
+            self.kubectl("delete deploy/web --ignore-not-found").await?;
+            self.kubectl(r#"patch pod/hook --subresource=status --type=merge -p {"status":{"phase":"Succeeded"}}"#).await
+        };
+        Ok(tokio::try_join!(self.helm(upgrade), hook)?.0)
+    }
+}
+
+#[rstest]
+#[case::warn("warn")]
+#[case::exhaustive_deny("deny")]
+#[case::exhaustive_keep("keep")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_migration_stops_no_rollback(#[case] guard: &str) -> Result<()> {
+    let story = Story::autoscaled(guard, ",migrates=true").await?;
+    let upgrade = format!("{STRICT},migrates=true");
+    story.scale(4).await?;
+    story.says(&upgrade).await?;
+
+    // In the second round, the autoscaler happens to return to the chart's count.
+    for (tag, count) in [("1.0.2", 3), ("1.0.3", 2), ("1.0.4", 5)] {
+        story.update(tag).await?;
+        story.scale(count).await?;
+        let said = story.says(&format!("{upgrade},motd=bad")).await?;
+        ensure!(!said.contains("rollback"), "{said}");
+        story.has_state(tag, count, "bad").await?;
+
+        story.says("rollback web").await?;
+        story.has_state(tag, count, "first").await?;
+        story.says(&upgrade).await?;
+    }
+
+    // The hook in Helm's record has an older version by now.
+    story.update("1.0.5").await?;
+    let doctor = story.plugin("doctor web").await?;
+    ensure!(doctor.contains("keeps 1.0.5") && !doctor.contains("becomes an owner"), "{doctor}");
+    Ok(())
+}
+
+/// Version 0.4.0 of `belay` stored the image and the count in each revision of such a chart.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_with_a_count_needs_the_printed_command_and_no_later_one_does() -> Result<()> {
+    let story = Story::autoscaled("warn", ",migrates=true").await?;
+    let upgrade = format!("{STRICT},migrates=true");
+    story.scale(4).await?;
+
+    let said = story.says(&format!("{upgrade},motd=bad --atomic")).await?;
+    ensure!(said.contains("/web to 2, from 4 now"), "{said}");
+    let command = said.split('`').find_map(|span| span.strip_prefix("helm "));
+    story.says(command.with_context(|| said.clone())?).await?;
+    story.has_state("1.0.1", 2, "first").await?;
+
+    story.scale(3).await?;
+    story.says(&format!("{upgrade} --post-renderer-args=--mode=preserve")).await?;
+    story.update("1.0.2").await?;
+    let said = story.says(&format!("{upgrade},motd=bad")).await?;
+    ensure!(!said.contains("rollback"), "{said}");
+    story.says("rollback web").await?;
+    story.has_state("1.0.2", 3, "first").await?;
+
+    story.says(&format!("{upgrade},motd=good")).await?;
+    story.scale(5).await?;
+    story.update("1.0.3").await?;
+    story.says(&format!("{upgrade},motd=bad")).await?;
+    story.says("rollback web").await?;
+    story.has_state("1.0.3", 5, "good").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_workload_that_a_hook_deletes_comes_back_with_its_version() -> Result<()> {
+    let story = Story::autoscaled("warn", "").await?;
+    story.scale(3).await?;
+    story.is_deleted_during(&format!("{STRICT},waits=true")).await?.ok()?;
+    story.has_state("1.0.1", 3, "first").await?;
+    story.update("1.0.2").await?;
+    let doctor = story.plugin("doctor web").await?;
+    ensure!(doctor.contains("becomes an owner"), "{doctor}");
+
+    // This hook has the followed image, so `belay` wrongly takes it for harmless.
+    story.says(STRICT).await?;
+    let upgrade = format!("{STRICT},waits=followed,motd=new");
+    let failed = story.is_deleted_during(&upgrade).await?;
+    ensure!(failed.stderr.contains("image: Required value"), "{failed:?}");
+    let again = story.is_deleted_during(&upgrade).await?;
+    ensure!(again.status.success() && again.stderr.contains("--mode=preserve"), "{again:?}");
+    story.has_state("1.0.2", 2, "new").await?;
+
+    story.update("1.0.3").await?;
+    let advised = format!("{upgrade} --post-renderer-args=--mode=preserve");
+    story.is_deleted_during(&advised).await?.ok()?;
+    story.has_state("1.0.3", 2, "new").await?;
+    story.update("1.0.4").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_usual_pipeline_brings_a_deleted_workload_back() -> Result<()> {
+    let story = Story::autoscaled("warn", ",migrates=true").await?;
+    let upgrade = format!("{STRICT},migrates=true");
+    story.scale(3).await?;
+    story.says(&upgrade).await?;
+
+    story.kubectl("delete deploy/web").await?;
+    story.says(&format!("{upgrade} --atomic")).await?;
+    story.has_state("1.0.1", 2, "first").await?;
+    story.update("1.0.2").await?;
+    story.scale(3).await?;
+    story.says(&upgrade).await?;
+
+    // The first try creates the workload and then fails. That must not lock the second one out.
+    story.kubectl("delete deploy/web").await?;
+    let failed = story.helm(&format!("{upgrade},fails=post-upgrade")).await?;
+    ensure!(failed.stderr.contains("is invalid"), "{failed:?}");
+    story.says(&format!("{upgrade} --atomic")).await?;
+    story.has_state("1.0.2", 2, "first").await
+}
