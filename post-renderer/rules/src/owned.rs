@@ -335,7 +335,7 @@ impl Comparison {
         Some(FieldVerdict::new(FieldDecision::Fail, path, Value::Null, Value::Null, reason))
     }
 
-    fn is_workload_image(&self, path: &FieldPath) -> bool {
+    pub(crate) fn is_workload_image(&self, path: &FieldPath) -> bool {
         self.rendered["apiVersion"] == "apps/v1"
             && is_image_field(path)
             && jobs::images(&self.rendered).iter().any(|image| image.path == *path)

@@ -32,7 +32,8 @@ pub(super) fn check_output(
     output: &[u8],
     report: &mut Report,
 ) -> Result<Vec<AvoidedConflict>, RunError> {
-    let avoided = rollback::RollbackCheck { run, reader, decisions }.check(output, report)?;
+    let avoided =
+        rollback::RollbackCheck { run, reader, related, decisions }.check(output, report)?;
     report.warn(record_size::find_warning(run.observed, &decisions.fields, output));
     // Only Helm 4 cuts the last newline off a document before it runs a post-renderer.
     if run.is_helm_4 {

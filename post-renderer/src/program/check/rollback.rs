@@ -31,7 +31,7 @@ use crate::{
     program::{
         decide::{Decisions, rolls_back_server_side},
         process::error::RunError,
-        read::{Connection, Reader, Run},
+        read::{Connection, Reader, RelatedObjects, Run},
     },
     report::Report,
     scan::{Manifest, Object, ParsedObjects},
@@ -51,6 +51,7 @@ pub(crate) struct AvoidedConflict {
 pub(super) struct RollbackCheck<'a> {
     pub(super) run: &'a Run<'a>,
     pub(super) reader: &'a Reader,
+    pub(super) related: &'a RelatedObjects<'a>,
     pub(super) decisions: &'a Decisions<'a>,
 }
 
@@ -141,7 +142,7 @@ impl RollbackCheck<'_> {
         deployed: &[PreviousObject<'_>],
         has_other_advice: bool,
     ) -> Option<String> {
-        let Self { run, decisions, .. } = self;
+        let Self { run, related, decisions, .. } = self;
         let record = deployed.first()?.record();
         if !self.applies_server_side(record) {
             return None;
@@ -150,7 +151,7 @@ impl RollbackCheck<'_> {
         let revision = StaleRevision {
             record,
             counts: stale::find_counts(run, decisions, deployed),
-            fields: stale::find_fields(run, decisions, deployed),
+            fields: stale::find_fields(run, related, decisions, deployed),
             stops_automatic_rollback: self.rolls_back_on_failure() && !run.settings.force_conflicts,
             has_other_advice,
         };

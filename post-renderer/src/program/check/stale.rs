@@ -1,17 +1,19 @@
 //! Finds the replica counts and other kept fields on which a rollback would conflict.
 
+use belay_ownership::FieldPath;
 use belay_render_rules::{
     ObjectName,
     history::PreviousObject,
     replicas,
     rollback::{StaleCount, StaleField},
 };
+use belay_workload::WorkloadKind;
 
 use crate::{
     cluster::ObjectRef,
     program::{
-        decide::{DecidedField, Decisions},
-        read::{Run, Workload},
+        decide::Decisions,
+        read::{RelatedObjects, Run, SharedObject, Workload},
     },
 };
 
@@ -36,37 +38,44 @@ fn find_count(
     let stored = find_object(run, revision, object)?.stored(&replicas::path()).as_i64()?;
     let count = workload.live()?.replicas(workload.scanned.replicas.as_deref())?;
 
-    let is_kept = decisions.fields.iter().any(|field| {
-        field.verdict.decision.keeps() && field.is_count() && field.object_name() == object
-    });
+    let is_kept = kept_fields(decisions, object).contains(&&replicas::path());
     if !count.conflicts_with(stored, is_kept, &run.settings) {
         return None;
     }
     Some(StaleCount { workload: workload.to_string(), live: count.live, stored })
 }
 
-/// Compares the other kept fields with those in `revision`.
-pub(super) fn find_fields<'d>(
+/// Compares the other fields that controllers own with those in `revision`.
+pub(super) fn find_fields(
     run: &Run<'_>,
-    decisions: &'d Decisions<'_>,
+    related: &RelatedObjects<'_>,
+    decisions: &Decisions<'_>,
     revision: &[PreviousObject<'_>],
-) -> Vec<StaleField<'d>> {
-    let is_stale = |field: &&DecidedField| {
-        let Some(previous) = find_object(run, revision, field.object_name()) else { return false };
-        let stored = previous.stored(&field.verdict.path);
-        !stored.is_null() && *stored != field.verdict.live
-    };
+) -> Vec<StaleField> {
+    let mut fields = Vec::new();
+    for SharedObject { comparison, .. } in &related.shared {
+        // A live object lacks a namespace only if its kind is cluster-scoped.
+        let ObjectRef { api_version, kind, namespace, name } =
+            ObjectRef::from_object(&comparison.live, "");
+        let object = ObjectName { kind, namespace, name };
+        let Some(previous) = find_object(run, revision, object) else { continue };
 
-    // Helm itself owns the image of a Job or CronJob, which is the field that names a container.
-    let kept = decisions.fields.iter().filter(|field| {
-        field.keeps_another_value() && field.verdict.container.is_none() && !field.is_count()
-    });
-    kept.filter(is_stale)
-        .map(|field| StaleField {
-            object: field.object_name().to_string(),
-            path: &field.verdict.path,
-        })
-        .collect()
+        let kept = kept_fields(decisions, object);
+        let mut paths = comparison.find_stale_fields(previous, &kept, &run.settings);
+        if WorkloadKind::from_type_meta(api_version, kind).is_some() {
+            paths.remove(&replicas::path());
+        }
+        fields
+            .extend(paths.into_iter().map(|path| StaleField { object: object.to_string(), path }));
+    }
+    fields
+}
+
+fn kept_fields<'d>(decisions: &'d Decisions<'_>, object: ObjectName<'_>) -> Vec<&'d FieldPath> {
+    let fields = decisions.fields.iter();
+    let kept =
+        fields.filter(|field| field.verdict.decision.keeps() && field.object_name() == object);
+    kept.map(|field| &field.verdict.path).collect()
 }
 
 fn find_object<'h>(

@@ -20,7 +20,7 @@ use crate::{
         read::{RelatedObjects, Run, ScaledWorkload, SharedObject, may_be_a_job},
     },
     report::{FieldLine, Report},
-    scan::{HOOK_ANNOTATION, Object, ParsedObjects, ScannedWorkload, WorkloadKind},
+    scan::{HOOK_ANNOTATION, Object, ParsedObjects, ScannedWorkload},
 };
 
 /// Where a field is in the manifests.
@@ -89,11 +89,6 @@ impl DecidedField {
     /// Whether this keeps a live value that differs from the chart's.
     pub(crate) fn keeps_another_value(&self) -> bool {
         self.verdict.decision.keeps() && self.verdict.chart != self.verdict.live
-    }
-
-    /// Whether this is the replica count of a workload.
-    pub(crate) fn is_count(&self) -> bool {
-        self.verdict.path == replicas::path() && self.line.kind.parse::<WorkloadKind>().is_ok()
     }
 
     pub(crate) fn keeps_a_secret(&self) -> bool {

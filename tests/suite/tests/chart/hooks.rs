@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_testkit::tool::Finished;
 use rstest::rstest;
+use serde_json::Value;
 
 use crate::story::{Story, Way};
 
@@ -32,6 +33,13 @@ impl Story {
         assert_eq!(live, count.to_string());
         self.has_motd(motd).await?;
         self.finishes_its_rollout().await
+    }
+
+    /// What `doctor` expects of the next upgrade with `belay`. It `Shares` a preserved image.
+    async fn forecast(&self) -> Result<Value> {
+        let findings: Vec<Value> = serde_json::from_str(&self.plugin("doctor web -o json").await?)?;
+        let finding = findings.iter().find(|finding| finding["id"] == "RL110");
+        Ok(finding.context("no forecast")?["forecast"]["helm4PostRenderer"]["outcome"].clone())
     }
 
     /// Runs an upgrade whose hook deletes the Deployment.
@@ -71,8 +79,7 @@ async fn a_migration_stops_no_rollback(#[case] guard: &str) -> Result<()> {
 
     // The hook in Helm's record has an older version by now.
     story.update("1.0.5").await?;
-    let doctor = story.plugin("doctor web").await?;
-    ensure!(doctor.contains("keeps 1.0.5") && !doctor.contains("becomes an owner"), "{doctor}");
+    assert_eq!(story.forecast().await?, "Keeps");
     Ok(())
 }
 
@@ -105,19 +112,23 @@ async fn a_revision_with_a_count_needs_the_printed_command_and_no_later_one_does
     story.has_state("1.0.3", 5, "good").await
 }
 
+#[rstest]
+#[case::by_default("")]
+#[case::exhaustive_after_an_automatic_rollback(" --atomic")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_workload_that_a_hook_deletes_comes_back_with_its_version() -> Result<()> {
+async fn a_workload_that_a_hook_deletes_comes_back_with_its_version(
+    #[case] flag: &str,
+) -> Result<()> {
     let story = Story::autoscaled("warn", "").await?;
     story.scale(3).await?;
     story.is_deleted_during(&format!("{STRICT},waits=true")).await?.ok()?;
     story.has_state("1.0.1", 3, "first").await?;
     story.update("1.0.2").await?;
-    let doctor = story.plugin("doctor web").await?;
-    ensure!(doctor.contains("becomes an owner"), "{doctor}");
+    assert_eq!(story.forecast().await?, "Shares");
 
     // This hook has the followed image, so `belay` wrongly takes it for harmless.
     story.says(STRICT).await?;
-    let upgrade = format!("{STRICT},waits=followed,motd=new");
+    let upgrade = format!("{STRICT},waits=followed,motd=new{flag}");
     let failed = story.is_deleted_during(&upgrade).await?;
     ensure!(failed.stderr.contains("image: Required value"), "{failed:?}");
     let again = story.is_deleted_during(&upgrade).await?;
