@@ -312,7 +312,7 @@ data:
 ])]
 #[case::exhaustive_a_deleted_workload_is_created_again(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    Kubectl("delete deployment/kiosk"), Upgrade("2 pre-upgrade", ATOMIC, "kiosk/2/kiosk:1.0.0"), Silent,
+    Kubectl("delete deployment/kiosk"), Upgrade("2 pre-upgrade", "--post-renderer belay --post-renderer-args=--strict", "kiosk/2/kiosk:1.0.0"), Silent,
 ])]
 #[case::exhaustive_autoscaling_is_switched_on_at_the_second_try(KIOSK, &[
     Upgrade("20", DEFAULT, "kiosk/20/kiosk:1.0.0"), Fails("hpa broken", DEFAULT, "kiosk/20/kiosk:1.0.0"),
