@@ -52,6 +52,13 @@ fn a_helm_upgrade_starts_the_deadline_of_a_failed_first_rollout_over() {
 
     case.work(1);
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
+
+    // A fix does not wait for that deadline again.
+    let now = at(case.now);
+    case.workload().helm_wrote = Some(now);
+    case.publish("v1.1.0");
+    case.work(10);
+    assert_eq!(case.live(), image("1.1.0"));
 }
 
 #[rstest]

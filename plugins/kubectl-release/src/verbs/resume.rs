@@ -39,8 +39,8 @@ pub struct ResumeArgs {
     /// Name of the target
     #[arg(required_unless_present_any = ["all", "selector"], conflicts_with = "all")]
     pub name: Option<String>,
-    /// Let Belay try this blocked tag or digest once more, or deploy one that it has skipped. In the
-    /// mode manual, this only lets the next job deploy it
+    /// Let Belay try this blocked tag or digest once more, or deploy one that it has skipped. In
+    /// the mode manual, this only lets the next job deploy it
     #[arg(long, value_name = "TAG", conflicts_with = "all")]
     pub allow: Option<String>,
     /// End the freeze of the namespace. Targets that have a hold of their own stay on hold

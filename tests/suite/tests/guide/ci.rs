@@ -180,7 +180,7 @@ async fn a_commits_chart_and_image_arrive_and_leave_together(
     let expected = [("72c1fa8", 2), ("stalled", 0), ("instead of Helm", 0), ("Belay tries", 0)];
     assert_eq!(expected.map(|(text, _)| (text, count(text))), expected, "{chat:#?}");
 
-    try_join_all(["people", "group"].map(|name| pipelines.play(name))).await?;
+    try_join_all(["people", "group", "autoscaler"].map(|name| pipelines.play(name))).await?;
     pipelines.play("no-operator").await
 }
 
@@ -200,7 +200,7 @@ async fn exhaustive_the_guard_lets_both_jobs_pass(
     #[values("helmGuard=deny", KEEP)] guard: &str,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &[guard]).await?;
-    let stories = ["people", "image", "two-steps"];
+    let stories = ["people", "autoscaler", "image", "two-steps"];
     try_join_all(stories.map(|name| pipelines.play(name))).await.map(drop)
 }
 

@@ -111,10 +111,14 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> ImageCha
         return ImageChanges::MustWait;
     }
 
+    let deadline_from = |start| {
+        let deadline = time::after(start, target.settings.deadline);
+        time::after_signed(deadline, target.workload.rollout.planned_waits())
+    };
+    let first_deadline = deadline_from(first_seen(target));
     // A Helm upgrade may have corrected the cause, so its pods get the whole deadline too.
-    let start = first_seen(target).max(target.workload.helm_wrote.unwrap_or(Timestamp::MIN));
-    let deadline = time::after(start, target.settings.deadline);
-    let deadline = time::after_signed(deadline, target.workload.rollout.planned_waits());
+    let deadline =
+        first_deadline.max(target.workload.helm_wrote.map_or(first_deadline, deadline_from));
     if target.now >= deadline {
         let message = "its rollout makes no progress; a newer release may start";
         // The condition stays, because the deadline counts from its transition time.
@@ -129,8 +133,11 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> ImageCha
     let message = "the workload is new to Belay, which waits for its rollout to finish";
     findings.show_progress(Progress::FirstSight, message);
     findings.wake(deadline);
-    // A newer version may be the fix for pods that crash or cannot pull, so it need not wait.
-    if target.failing_pod().is_some() { ImageChanges::MayStart } else { ImageChanges::MustWait }
+    // A newer version may be the fix for pods that crash, cannot pull or have missed a deadline, so
+    // it need not wait.
+    let is_late = findings.is_due_or_wake(first_deadline, target.now);
+    let is_failing = is_late || target.failing_pod().is_some();
+    if is_failing { ImageChanges::MayStart } else { ImageChanges::MustWait }
 }
 
 /// When Belay began to wait for the workload's own rollout.

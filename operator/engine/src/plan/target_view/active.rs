@@ -223,7 +223,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Whether the tool with this field manager began the run. Helm and kubectl each have several names.
+/// Whether the tool with this field manager began the run. Helm and kubectl have several names.
 fn is_written_by(release: &Release, run: &Activation, manager: &str) -> bool {
     let initiator = run.initiator.as_deref().unwrap_or_default();
     if is_helm(manager) {

@@ -1,7 +1,7 @@
-//! `deploy --by-helm`: the two steps of a CI job around its `helm upgrade`. Neither writes anything.
+//! `deploy --by-helm`: the two steps of a CI job around its `helm upgrade`. They only read.
 //!
-//! The check must let a commit pass that repairs the workload, so it stops only for what a person or
-//! an earlier try has decided. The wait exits with 3 only if the job should undo its upgrade.
+//! The check must let a commit pass that repairs the workload, so it stops only for what a person
+//! or an earlier try has decided. The wait exits with 3 only if the job should undo its upgrade.
 
 use std::time::Duration;
 
