@@ -273,6 +273,11 @@ impl<'a> Chart<'a> {
 
     /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
     pub(crate) fn how_to_deploy_with_helm(self, workload: &ChartWorkload) -> String {
+        // The mode `manual` ignores approvals.
+        if workload.setting(AnnotationKey::Mode) == Some(Mode::MANUAL) {
+            return format!("let Helm deploy each version, with {ACCEPT_OPTION}");
+        }
+
         let advice = format!("deploy minor and major versions with Helm and {ACCEPT_OPTION}");
         if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
             return format!("{advice}, instead of approving them");

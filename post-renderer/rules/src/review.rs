@@ -474,6 +474,8 @@ mod tests {
         &[(Topic::Ungrouped, "annotations to stream, web: `belay.dev/group: till`")],
     )]
     #[case::a_hook("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", &[(Topic::SkippedHook, "hook Job schema")])]
+    #[case::a_hook_in_the_mode_manual("Deployment web FOLLOW @mode=manual app=:4.0; hook schema run=:4.0", &[(Topic::SkippedHook, "migrates data, let Helm deploy each version")])]
+    #[case::a_worker_in_the_mode_manual("Deployment web FOLLOW @mode=manual app=:4.0; Deployment worker app=:4.0", &[(Topic::Ungrouped, "`belay.dev/mode: manual`")])]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.0; hook wait run=:tools", &[])]
     #[case::a_migration("Deployment web FOLLOW @before=schema app=:4.0; CronJob schema run=:4.0; hook schema run=:4.0", &[])]
     #[case::a_worker(

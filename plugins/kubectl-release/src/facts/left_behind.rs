@@ -237,10 +237,11 @@ fn advice(target: &Neighbour, other: &Neighbour, prefix: &AnnotationPrefix) -> S
     // Each gets the settings that only the other has. Where they differ, the target's value wins.
     let for_other = target.settings.iter().filter(|setting| !other.settings.contains(setting));
     let for_target = other.settings.iter().filter(|(key, _)| target.setting(*key).is_none());
-    let additions = [(other, Vec::from_iter(for_other)), (target, Vec::from_iter(for_target))];
+    let additions: [(_, Vec<_>); 2] =
+        [(other, for_other.collect()), (target, for_target.collect())];
     for (workload, settings) in additions.iter().filter(|(_, settings)| !settings.is_empty()) {
         let lines = settings.iter().map(|(key, value)| format!("{}: {value}", prefix.key(*key)));
-        let lines = Vec::from_iter(lines).join(", ");
+        let lines = lines.collect::<Vec<_>>().join(", ");
         advice = format!("{advice}, and {} {lines}", workload.kind_and_name);
     }
     advice
