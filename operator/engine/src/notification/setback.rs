@@ -106,8 +106,9 @@ impl Setback {
         match event.kind {
             EventKind::RolledBack => self.add_rollback(event),
             EventKind::Resumed => return self.add_end(event),
-            // The failure's own line says all that this stall could.
-            EventKind::Stalled if event.situation.is_left_to_job && !is_first_event => {}
+            // The failure's own line says all that a stall left to a CI job could.
+            EventKind::Stalled
+                if !is_first_event && abandoned_version(event) == Some(&self.version) => {}
             EventKind::Stalled => self.get_stuck(event.clone()),
             _ if event.kind == EventKind::RollbackFailed
                 || event.situation.is_about_destination =>
