@@ -42,8 +42,13 @@ impl Story {
         } else {
             let message = stalled(&self.bed, "web", StalledReason::InvalidConfig).await?;
             ensure!(message.contains("--post-renderer belay"), "{message}");
-            let behind = self.plugin("status --behind").await?;
-            ensure!(behind.contains("Stalled"), "{behind}");
+            // `Ready` is Unknown until the operator has read the source again.
+            let is_listed = || async {
+                let behind = self.plugin("status --behind").await?;
+                ensure!(behind.contains("Stalled"), "{behind}");
+                Ok(())
+            };
+            self.bed.wait("the stall in the list", is_listed).await?;
         }
         assert_eq!(self.helm("upgrade web CHART BELAY").await?.stderr, "");
         self.bed.wait_for_condition("web", "Ready", "Ready").await
@@ -54,7 +59,9 @@ impl Story {
             ensure!(self.annotation("hold").await? == "true");
             let active = release(&self.bed, "web", tag).await?;
             let copies = active.metadata.annotations.unwrap_or_default();
-            ensure!(copies.get("belay.dev/held").is_some_and(|copy| !copy.is_empty()));
+            // The copy has all settings, so it exists before it has the hold.
+            let copy = copies.get("belay.dev/held");
+            ensure!(copy.is_some_and(|copy| copy.contains(r#""hold":"true""#)), "{copy:?}");
             Ok(())
         };
         self.bed.wait("the hold and its copy", look).await?;
