@@ -130,7 +130,7 @@ impl LiveWorkload {
                 wanted: rollout.desired_replicas.into(),
                 updated: rollout.updated.into(),
                 available: rollout.available.into(),
-                are_up_to_date: rollout.observed_generation >= rollout.generation,
+                are_up_to_date: rollout.is_observed(),
             },
             revision: object.annotations().get(REVISION_ANNOTATION).cloned(),
             is_paused: rollout.paused,

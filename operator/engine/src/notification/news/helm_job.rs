@@ -14,8 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::{NotifiedTarget, has_reason};
 use crate::{
     history::{
-        activations, condition, is_begun_by_helm, is_proven, last_activation, must_roll_back,
-        open_activation, tag,
+        activations, condition, is_begun_by_helm, is_proven, last_activation, must_roll_back, tag,
     },
     notification::{Event, EventKind},
 };
@@ -49,8 +48,7 @@ impl NotifiedTarget<'_> {
 
     /// A workload whose first rollout has failed has no Release yet.
     fn runs_image_of_helm(&self) -> bool {
-        let active = self.releases.iter().find(|release| open_activation(release).is_some());
-        active.map_or(self.is_from_helm, |active| is_run_by_helm(active))
+        self.active_release().map_or(self.is_from_helm, is_run_by_helm)
     }
 
     /// Whether a version that Helm has deployed has failed between this Release's last two runs.

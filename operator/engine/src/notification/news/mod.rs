@@ -128,9 +128,12 @@ impl NotifiedTarget<'_> {
         self.workload?.annotation(&self.settings.prefix, key)
     }
 
+    fn active_release(&self) -> Option<&Release> {
+        self.releases.iter().copied().find(|release| open_activation(release).is_some())
+    }
+
     fn active_version(&self) -> Option<&str> {
-        let active = self.releases.iter().find(|release| open_activation(release).is_some())?;
-        Some(tag(active))
+        self.active_release().map(tag)
     }
 
     /// The version that ran before the last activation. The Release's `previousRelease` covers only

@@ -171,15 +171,10 @@ pub(crate) fn gate_after_selection(
     }
 }
 
-/// Whether the annotation `allow` names this candidate.
-fn is_allowed(target: &Target<'_>, candidate: &Candidate) -> bool {
-    target.unused_allow().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag)
-}
-
 fn failed_elsewhere_gate(target: &Target<'_>, candidate: &Candidate) -> Option<ClosedGate> {
     let has_failed = target.neighbours.failed_elsewhere.iter().any(|tag| *tag == candidate.tag);
     let is_forced = deploy::accepted_for(target, candidate).is_some_and(|request| request.force);
-    if !has_failed || is_allowed(target, candidate) || is_forced {
+    if !has_failed || target.is_allowed(candidate) || is_forced {
         return None;
     }
 
@@ -236,7 +231,7 @@ pub(super) fn check_gates(
         return Some(gate);
     }
 
-    let is_allowed = request.is_some() || is_allowed(target, candidate);
+    let is_allowed = request.is_some() || target.is_allowed(candidate);
     // One command must be enough for a whole group.
     let mut peers = target.peers.iter().filter_map(|peer| peer.settings);
     let is_allowed_by_peer = peers.any(|peer| peer.allow.as_deref() == Some(&candidate.tag));

@@ -116,9 +116,7 @@ pub(super) fn blocks_not_allowed<'t>(
     target: &'t Target<'_>,
     candidate: &'t Candidate,
 ) -> impl Iterator<Item = (&'t str, &'t Block)> {
-    let is_allowed_here = target
-        .unused_allow()
-        .is_some_and(|allow| allow == candidate.tag || allow == candidate.image_tag);
+    let is_allowed_here = target.is_allowed(candidate);
     let name = target.settings.target.as_str();
     let own = target.blocks().map(move |(_, block)| (name, block, is_allowed_here));
     let of_peers = target.peers.iter().flat_map(|peer| {

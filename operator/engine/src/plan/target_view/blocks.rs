@@ -18,6 +18,7 @@ use crate::{
     judge::Comparison,
     migration::MigrationRecord,
     plan::{Step, common::objects::write_block},
+    selection::Candidate,
     time,
     version::Rank,
 };
@@ -169,6 +170,11 @@ impl<'a> Target<'a> {
         let has_begun = used.ordinal == MIGRATION_ORDINAL
             || activations(release).iter().any(|run| run.ordinal >= used.ordinal);
         if has_begun { None } else { Some(allow) }
+    }
+
+    /// Whether the annotation `allow` names this candidate, and has not been used yet.
+    pub(crate) fn is_allowed(&self, candidate: &Candidate) -> bool {
+        self.unused_allow().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag)
     }
 
     /// Whether `text` is the Release's release tag or its image tag.
