@@ -175,6 +175,13 @@ allowRepos: []
 # allowRepos. An empty list allows none.
 allowDeployments: []
 
+# Belay can keep the end of a failed version's log, which a rollback deletes with the pods.
+failureLogs:
+  # Whether Belay keeps the last lines for `kubectl release why` and the dashboard. This lets the operator read the logs
+  # of pods in every namespace that it watches. Everybody who may read a ReleaseTarget can read its lines. Turning this
+  # off deletes them.
+  enabled: false
+
 # Argo Rollouts can judge each new version by your metrics.
 analysis:
   # Whether Belay runs Argo Rollouts' analysis templates for each version. That includes the versions that run when you

@@ -15,6 +15,11 @@ that somebody deleted.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch{{ if include "belay.deleteStuckPods" . }}, delete{{ end }}]
+{{- if (.Values.failureLogs).enabled }}
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
+{{- end }}
 # Annotations pause a ScaledObject, and its HPA shows that the pause has taken effect.
 - apiGroups: [keda.sh]
   resources: [scaledobjects]

@@ -74,6 +74,9 @@ spec:
         {{- if include "belay.deleteStuckPods" . }}
         - --delete-stuck-pods
         {{- end }}
+        {{- if (.Values.failureLogs).enabled }}
+        - --failure-logs
+        {{- end }}
         {{- with .Values.migrateFrom.fieldManager }}
         - {{ printf "--migrate-from-field-manager=%s" . | quote }}
         {{- end }}

@@ -1,5 +1,7 @@
 # A job for GitHub Actions that deploys each commit's chart and image in one rollout, and undoes both if they fail.
 # It needs Helm 3 or 4, kubectl, jq, and the rights in rights.yaml. docs/guide/ci.md explains it.
+# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true". A crashing commit then fails after about
+# half a minute instead of ten minutes, but so does a good one whose Secret or database arrives late.
 name: Deploy the commit
 on:
   push:

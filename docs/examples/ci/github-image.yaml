@@ -1,5 +1,7 @@
 # A job for GitHub Actions that lets Belay roll out each commit's image. The chart is deployed separately.
 # It needs kubectl, and the rights in rights.yaml. docs/guide/ci.md explains it.
+# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true". A crashing commit then fails after about
+# half a minute instead of ten minutes, but so does a good one whose Secret or database arrives late.
 name: Deploy the image
 on:
   push:

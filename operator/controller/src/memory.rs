@@ -15,6 +15,7 @@ use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
     driver::AnsweredCall,
+    failure_log::LogSubject,
     migration::{MigrationObjects, MigrationQuery, RefusedJob},
     observed::{DryRun, Fact, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler},
     placement::Placement,
@@ -62,6 +63,8 @@ pub(crate) struct KeyState {
     pub(crate) scaler_reads: Lookups<String, ScalerRead>,
     /// The reads of the CronJob and the Job of a migration.
     pub(crate) migration_reads: Lookups<MigrationQuery, Fact<MigrationObjects>>,
+    /// The last read of a failing version's log. The lines themselves are not kept here.
+    pub(crate) log_reads: Lookups<LogSubject, ()>,
     /// The last write of a migration's Job, if it was refused.
     pub(crate) refused_job: Option<Box<RefusedJob>>,
     /// What `image_checks` were checked with.

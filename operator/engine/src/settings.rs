@@ -42,6 +42,9 @@ pub struct Settings {
     /// Whether a pod that blocks the rollout of a StatefulSet may be deleted.
     #[serde(default)]
     pub delete_stuck_pods: bool,
+    /// Whether the last lines of a failed version's log are kept.
+    #[serde(default)]
+    pub failure_logs: bool,
     /// If Helm reverts a Release within this time after it became healthy, that counts as a
     /// rollback.
     pub revert_window: Duration,
@@ -130,6 +133,7 @@ impl Default for Settings {
             migrations: false,
             kinds: only_deployments(),
             delete_stuck_pods: false,
+            failure_logs: false,
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
             timings: Timings::default(),

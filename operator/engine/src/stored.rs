@@ -56,6 +56,10 @@ pub fn updated_with(group: &str) -> String {
 /// time.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
+/// Part of the message about a failed rollback, if a Helm upgrade is the suspect. Only the advice
+/// depends on it.
+pub const HELM_CHANGED_TEMPLATE: &str = "Helm has changed the pod template since";
+
 const GROUP_PRINCIPAL: &str = "group ";
 
 /// The `initiatedBy.principal` of an automatic Rollback that follows another member of the group.
@@ -95,6 +99,7 @@ mod tests {
         assert_eq!([FIRST_PIN, RESTORE, REPAIR], ["first pin", "restore", "repair"]);
         assert_eq!(updated_with("shop"), "updated with the group shop");
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
+        assert_eq!(HELM_CHANGED_TEMPLATE, "Helm has changed the pod template since");
         assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
         assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");

@@ -170,6 +170,13 @@ impl Fate {
             .unwrap_or(Self::Ready)
     }
 
+    /// The fate of a pod's container. A word in the pod's annotation `testbed/fate` counts like one
+    /// in the image, and stands for a bad setting.
+    pub fn of_container(pod: &Pod, image: &str) -> Self {
+        let word = pod.metadata.annotations.as_ref().and_then(|all| all.get("testbed/fate"));
+        Self::of_image(image).max(word.map_or(Self::Ready, |word| Self::of_image(word)))
+    }
+
     /// The fate of a whole pod: the worst of its containers.
     pub fn of_pod(pod: &Pod) -> Self {
         let containers = pod.spec.iter().flat_map(|spec| &spec.containers);

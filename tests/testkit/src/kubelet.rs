@@ -30,9 +30,10 @@ use tokio::sync::watch;
 
 use crate::{
     TestbedError,
-    cluster::{self, Cluster, identity::Access},
+    cluster::{self, Cluster, identity::Access, pki::Authority},
     fate::Fate,
-    wait,
+    https::JsonServer,
+    logs, wait,
 };
 
 /// When pods start.
@@ -51,6 +52,7 @@ pub struct Kubelet {
     state: Arc<SharedState>,
     stop: watch::Sender<bool>,
     thread: Option<std::thread::JoinHandle<()>>,
+    log_server: Option<JsonServer>,
 }
 
 /// Which pods a kubelet handles.
@@ -180,7 +182,17 @@ impl Kubelet {
             .name(format!("kubelet-{name}"))
             .spawn(move || runtime.block_on(serve(&access, &scope, &shared, stopped)))
             .map_err(failed)?;
-        Ok(Self { name, state, stop, thread: Some(thread) })
+        Ok(Self { name, state, stop, thread: Some(thread), log_server: None })
+    }
+
+    /// Starts to serve the logs of its pods on loopback, and returns the port.
+    pub(crate) fn serve_logs(&mut self, authority: &Authority) -> Result<u16, TestbedError> {
+        let state = Arc::clone(&self.state);
+        let certificate = authority.server("kubelet", &[])?;
+        let server = JsonServer::answering(Some(&certificate), "logs", move |request, _| {
+            logs::answer(request, |pod| state.lock().pods.get(pod).cloned())
+        })?;
+        Ok(self.log_server.insert(server).port)
     }
 
     /// The node's name, for `spec.nodeName` of pod templates.
@@ -469,7 +481,7 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
         .map(|container| {
             let image = image(&container.image);
             let fate = match instruction {
-                Instruction::Go => Fate::of_image(&image),
+                Instruction::Go => Fate::of_container(pod, &image),
                 Instruction::Become(fate) => fate,
                 Instruction::Exit(_) => Fate::NeverReady,
             };

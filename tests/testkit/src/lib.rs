@@ -20,6 +20,7 @@ pub mod helms;
 pub mod https;
 pub mod keda;
 pub mod kubelet;
+pub mod logs;
 pub mod metrics;
 pub mod objects;
 pub mod operator;

@@ -111,7 +111,7 @@ pub(super) enum Cause {
     Refused(Box<Status>),
     #[error("the request did not get through")]
     Transport(#[source] kube::Error),
-    #[error("no whole answer within {} s", .0.as_secs())]
+    #[error("no whole answer within {} s", .0.as_secs_f32())]
     Deadline(Duration),
     /// The response is not an object of the expected kind.
     #[error("the answer cannot be read")]

@@ -1,16 +1,22 @@
-//! Reads the current state of objects that the operator otherwise takes from its caches.
+//! Reads the current state of objects that the operator otherwise takes from its caches, and logs.
+
+use std::time::Duration;
 
 use belay_api::{Release, Rollback};
-use belay_engine::workload::{WorkloadKind, WorkloadObject};
+use belay_engine::{
+    failure_log::{LogSource, MAX_BYTES, MAX_LINES},
+    slim::Pod,
+    workload::{WorkloadKind, WorkloadObject},
+};
 use kube::{
     Client,
-    api::{GetParams, ListParams},
+    api::{GetParams, ListParams, LogParams},
     core::ObjectList,
 };
 
 use super::{
     RequestError,
-    send::{ApiSender, REQUEST_TIMEOUT, workload_request_builder},
+    send::{ApiSender, REQUEST_TIMEOUT, request_builder, within, workload_request_builder},
 };
 use crate::Clock;
 
@@ -64,6 +70,26 @@ impl Reader {
         let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
         let mut list = self.sender.list(namespace, &by_name).await?;
         Ok(list.items.pop())
+    }
+
+    /// Reads the end of a container's log.
+    pub async fn read_log(
+        &self,
+        namespace: &str,
+        source: &LogSource,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, RequestError> {
+        // `limitBytes` would keep the beginning of these lines, and not their end.
+        let params = LogParams {
+            container: Some(source.container.clone()),
+            previous: source.previous,
+            tail_lines: i64::try_from(MAX_LINES).ok(),
+            ..LogParams::default()
+        };
+        let request = request_builder::<Pod>(namespace).logs(&source.pod, &params);
+
+        let operation = format!("read the log of pod {namespace}/{}", source.pod);
+        within(timeout, &operation, self.sender.send_for_end(&operation, request, MAX_BYTES)).await
     }
 
     /// Lists the Rollbacks of a target.

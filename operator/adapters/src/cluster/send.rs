@@ -91,16 +91,27 @@ impl ApiSender {
         operation: &str,
         request: BuiltRequest,
     ) -> Result<T, RequestError> {
-        let request = request.map_err(|error| RequestError::unsendable(operation, error))?;
-        let response = self.send_and_parse(operation, request.map(Body::from));
-        match tokio::time::timeout(self.timeout, response).await {
-            Ok(result) => result,
-            Err(_) => Err(RequestError::new(
-                operation,
-                ErrorClass::Transient,
-                Cause::Deadline(self.timeout),
-            )),
+        within(self.timeout, operation, self.send_and_parse(operation, request)).await
+    }
+
+    /// Sends a request whose response may be any bytes of any length, and returns the last `limit`
+    /// of them.
+    pub(super) async fn send_for_end(
+        &self,
+        operation: &str,
+        request: BuiltRequest,
+        limit: usize,
+    ) -> Result<Vec<u8>, RequestError> {
+        let mut body = self.open(operation, request).await?;
+        let mut end = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| transport_error(operation, error))?;
+            if let Some(data) = frame.data_ref() {
+                end.extend_from_slice(data);
+                end.drain(..end.len().saturating_sub(limit));
+            }
         }
+        Ok(end)
     }
 
     /// Like `send`, but returns `None` for 404.
@@ -135,19 +146,27 @@ impl ApiSender {
         self.send(&operation, request_builder::<K>(namespace).list(params)).await
     }
 
+    /// Sends a request, and returns the body of a successful response before it has arrived.
+    async fn open(&self, operation: &str, request: BuiltRequest) -> Result<Body, RequestError> {
+        let request = request.map_err(|error| RequestError::unsendable(operation, error))?;
+        let response = self.client.send(request.map(Body::from)).await;
+        let (head, body) =
+            response.map_err(|error| transport_error(operation, error))?.into_parts();
+        if head.status.is_success() {
+            return Ok(body);
+        }
+
+        let body = body.collect().await.map_err(|error| transport_error(operation, error))?;
+        Err(self.classify_response(operation, &head, &body.to_bytes()))
+    }
+
     async fn send_and_parse<T: DeserializeOwned>(
         &self,
         operation: &str,
-        request: Request<Body>,
+        request: BuiltRequest,
     ) -> Result<T, RequestError> {
-        let transport_error =
-            |error| RequestError::new(operation, ErrorClass::Transient, Cause::Transport(error));
-        let response = self.client.send(request).await.map_err(transport_error)?;
-        let (head, body) = response.into_parts();
-        let body = body.collect().await.map_err(transport_error)?.to_bytes();
-        if !head.status.is_success() {
-            return Err(self.classify_response(operation, &head, &body));
-        }
+        let body = self.open(operation, request).await?.collect().await;
+        let body = body.map_err(|error| transport_error(operation, error))?.to_bytes();
 
         // kube also parses from text, not bytes. Doing the same compiles only one parser for each
         // type.
@@ -171,6 +190,24 @@ impl ApiSender {
         let class = classify_status(&status, requested_wait, now);
         RequestError::new(operation, class, Cause::Refused(Box::new(status)))
     }
+}
+
+/// Fails a request that has not ended after `timeout`.
+pub(super) async fn within<T>(
+    timeout: Duration,
+    operation: &str,
+    request: impl Future<Output = Result<T, RequestError>>,
+) -> Result<T, RequestError> {
+    match tokio::time::timeout(timeout, request).await {
+        Ok(result) => result,
+        Err(_) => {
+            Err(RequestError::new(operation, ErrorClass::Transient, Cause::Deadline(timeout)))
+        }
+    }
+}
+
+fn transport_error(operation: &str, error: kube::Error) -> RequestError {
+    RequestError::new(operation, ErrorClass::Transient, Cause::Transport(error))
 }
 
 /// Parses an error body as a `Status`. Any other text, such as a proxy's, becomes the message.

@@ -51,6 +51,19 @@ pub struct Run {
     )]
     pub delete_stuck_pods: bool,
 
+    /// Keep the last lines of a failed version's log. The operator needs permission to get
+    /// `pods/log`
+    #[arg(
+        long,
+        value_name = "true|false",
+        default_value_t = false,
+        default_missing_value = "true",
+        num_args = 0..=1,
+        action = ArgAction::Set,
+        env = "BELAY_FAILURE_LOGS"
+    )]
+    pub failure_logs: bool,
+
     /// The field manager with which Belay applies images
     #[arg(
         long,

@@ -110,6 +110,7 @@ fn engine_settings(run: &Run) -> Settings {
         migrations: run.migrations,
         kinds: run.kinds.iter().copied().collect(),
         delete_stuck_pods: run.delete_stuck_pods,
+        failure_logs: run.failure_logs,
         revert_window: run.revert_window,
         max_concurrent_rollouts: run.max_concurrent_rollouts,
         ..Settings::default()

@@ -342,6 +342,7 @@ fn retry_policy(scope: WriteScope<'_>, step: &Step) -> Retry {
         Step::SaveStatus { .. }
             | Step::AnnotateWorkload { .. }
             | Step::DeletePod { .. }
+            | Step::DeleteFailureLog { .. }
             | Step::DeleteTarget { .. }
     );
     if can_wait || scope.workload.is_none() { Retry::Fixed } else { Retry::Backoff }

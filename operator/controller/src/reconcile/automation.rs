@@ -50,6 +50,7 @@ impl Operator {
             migration: migration.unwrap_or_default(),
             dry_runs: self.accepted_dry_runs(target),
             denied_updates: denied.unwrap_or_default(),
+            failure_log: self.observe_failure_log(key, snapshot),
         }
     }
 

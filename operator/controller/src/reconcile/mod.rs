@@ -4,12 +4,15 @@
 //! 2. `planning` calls the engine. `schedule` starts the lookups and watches that the plan needs.
 //! 3. `act` carries out the plan's step, which is at most one write.
 //! 4. `report` writes the status if there was no step, and sends the events.
+//!
+//! Only `failure_log` writes in the background, so that its write cannot delay a rollback.
 
 mod act;
 mod automation;
 mod changes;
 mod cleanup;
 mod dry_run;
+mod failure_log;
 pub(crate) mod observe;
 mod outcome;
 mod pause_metrics;

@@ -60,6 +60,7 @@ impl Operator {
                 }
                 Lookup::Templates(queries) => self.look_up_templates(key, queries),
                 Lookup::Deployment(request) => self.call_driver(key, (**request).clone()),
+                Lookup::FailureLog(query) => self.look_up_failure_log(key, query),
             }
         }
 

@@ -59,8 +59,8 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::DeleteRelease { .. } => "delete-release",
         Step::DeleteRollback { .. } => "delete-rollback",
         Step::DeletePod { .. } => "delete-pod",
-        // This step writes an annotation of the ReleaseTarget.
-        Step::RecordSightings { .. } => TARGET_WRITE,
+        // These steps write an annotation of the ReleaseTarget.
+        Step::RecordSightings { .. } | Step::DeleteFailureLog { .. } => TARGET_WRITE,
         Step::DeleteTarget { .. } => "delete-target",
     }
 }
@@ -88,6 +88,8 @@ pub(super) fn object_name(step: &Step) -> &str {
         Step::ClaimPause(PauseIntent { scaled_object, .. })
         | Step::DropPause { scaled_object, .. }
         | Step::RemovePause { scaled_object, .. } => scaled_object,
-        Step::RecordSightings { uid, .. } | Step::DeleteTarget { uid } => uid,
+        Step::RecordSightings { uid, .. }
+        | Step::DeleteFailureLog { uid }
+        | Step::DeleteTarget { uid } => uid,
     }
 }

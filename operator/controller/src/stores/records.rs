@@ -2,8 +2,10 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, ReleaseTarget, Rollback};
-use belay_engine::plan::drop_saved_status;
+use belay_api::{
+    AnnotationPrefix, AutomatedRollbackPolicy, ReleaseTarget, Rollback, annotations::AnnotationKey,
+};
+use belay_engine::{failure_log::LogRecord, plan::drop_saved_status};
 
 use super::{multimap::MultiMap, version::is_outdated};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
@@ -38,6 +40,14 @@ impl Record for AutomatedRollbackPolicy {
 }
 
 impl Record for ReleaseTarget {
+    /// The lines of a log may hold secrets, and no decision reads them.
+    fn shrink(&mut self, prefix: &AnnotationPrefix) {
+        let key = prefix.key(AnnotationKey::FailureLog);
+        if let Some(log) = self.metadata.annotations.as_mut().and_then(|all| all.get_mut(&key)) {
+            *log = LogRecord::parse(log).to_annotation();
+        }
+    }
+
     fn target(&self) -> &str {
         self.metadata.name.as_deref().unwrap_or_default()
     }

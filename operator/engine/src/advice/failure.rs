@@ -9,7 +9,16 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::history::{analysis_failure, condition, excuse, has_failed, last_activation};
+use crate::{
+    history::{analysis_failure, condition, excuse, has_failed, last_activation},
+    stored::HELM_CHANGED_TEMPLATE,
+};
+
+/// This does not advise `helm rollback`, which may also restore a much older image.
+const UNDO_VALUES: NextStep = NextStep::Advice(
+    "undo what that upgrade changed in the values or the chart, and upgrade again; a further \
+     rollback would change only the image",
+);
 
 /// Why the last run of a Release failed. Returns `None` if it did not.
 pub fn failure(release: &Release) -> Option<&str> {
@@ -48,6 +57,11 @@ pub fn remedy(failed: &Release) -> Option<NextStep> {
         .or_else(|| steps_for::<ContainersStartedReason>(failed, CONTAINERS_STARTED))
         .or_else(|| steps_for::<HealthyReason>(failed, "Healthy"))?;
     steps.iter().copied().find(|step| !step.is_command())
+}
+
+/// What to do if the message about a failed rollback names a Helm upgrade as the suspect.
+pub fn advice_against_upgrade(message: &str) -> Option<NextStep> {
+    message.contains(HELM_CHANGED_TEMPLATE).then_some(UNDO_VALUES)
 }
 
 /// The next steps for a condition's reason, if the condition is False and its reason is known.

@@ -13,7 +13,7 @@ use belay_api::{
 
 use super::{
     DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
-    remedy,
+    advice_against_upgrade, remedy,
 };
 use crate::history::{excuse, is_proven, reason, tag};
 
@@ -88,6 +88,13 @@ impl Adviser<'_> {
     /// Removes the steps that would lift a block, and offers a version that exists already in place
     /// of the advice to publish one.
     pub fn make_safe(&self, mut next: Vec<Suggestion>) -> Steps {
+        // No other version helps against bad values.
+        let stalled = find(&self.status.conditions, "Stalled");
+        if let Some(advice) = stalled.and_then(|stalled| advice_against_upgrade(&stalled.message)) {
+            let steps = [advice, NextStep::History].map(Suggestion::from);
+            return Steps { next: self.placeholders.show_all(steps), retry: None };
+        }
+
         let was_retry_proposed = next.iter().any(|step| self.lifts_a_block(step));
         next.retain(|step| !self.lifts_a_block(step));
         let mut retry = self.retry(was_retry_proposed);

@@ -89,7 +89,7 @@ fn wake_if_ahead(moment: Option<Timestamp>, now: Timestamp, wake: &mut Option<Ti
 }
 
 /// When a running container has run for long enough to end its crash loop.
-fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Option<Timestamp> {
+pub(super) fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Option<Timestamp> {
     let started = container.started?;
     // The kubelet has forgotten the crashes before a longer uptime, so that one does not count.
     let twice_last_uptime = match last_uptime(container) {

@@ -8,6 +8,7 @@ mod comparison;
 mod container;
 mod facts;
 pub(crate) mod health;
+pub(crate) mod log_source;
 mod pod_facts;
 pub(crate) mod pods;
 mod rollout;

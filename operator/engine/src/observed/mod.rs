@@ -23,6 +23,7 @@ pub use self::{
 use crate::{
     analysis::AnalysisFacts,
     driver::{AnsweredCall, Drivers},
+    failure_log::LogFacts,
     intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
@@ -84,7 +85,7 @@ pub struct Observed {
     pub automation: Automation,
 }
 
-/// What runs around a target's rollouts: policies, analysis, the migration and dry runs.
+/// What runs around a target's rollouts: policies, analysis, the migration, dry runs and logs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Automation {
     /// The policies for this target.
@@ -100,6 +101,9 @@ pub struct Automation {
     /// The updates that admission has denied since the last accepted apply, latest first.
     #[serde(rename = "denied", default, skip_serializing_if = "Vec::is_empty")]
     pub denied_updates: Vec<RefusedApply>,
+    /// Which log has been read. Its lines are never here.
+    #[serde(rename = "failureLog", default)]
+    pub failure_log: LogFacts,
 }
 
 /// An apply that the API server has accepted as a dry run.

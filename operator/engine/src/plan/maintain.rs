@@ -40,5 +40,5 @@ fn start_analysis(target: &Target<'_>, rollout: &Rollout, findings: &mut Finding
     let facts = target.observed.automation.analysis.as_ref()?;
     // Only a pipeline's target keeps polling for a template that a policy lacks.
     let lacks_template = false;
-    target.history.start_analysis(facts, Deployer::Belay, lacks_template, findings)
+    target.history.start_analysis(facts, Deployer::Belay(target.workload), lacks_template, findings)
 }

@@ -12,9 +12,11 @@ mod approval;
 mod common;
 mod decide;
 mod deploy;
+mod failure_log;
 mod findings;
 mod foresee;
 mod group;
+mod healthy_template;
 mod hold_log;
 mod maintain;
 mod migration;
@@ -72,6 +74,15 @@ use crate::{observed::Observed, settings::Settings, time::whole_second};
 
 /// Decides what to do about one target at `now`.
 pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
+    let plan = plan_target(observed, settings, now);
+    // A log may hold secrets, so no other write that can wait comes before its deletion.
+    match failure_log::delete(observed, settings) {
+        Some(step) if plan.step.is_none() => Plan { idle_step: Some(step), ..plan },
+        _ => plan,
+    }
+}
+
+fn plan_target(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
     let mut target = match admit::admit(observed, settings, whole_second(now)) {
         Continue(target) => target,
         Break(plan) => return plan,
@@ -88,8 +99,10 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
         outcome => outcome,
     };
     let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
+    let save_template = healthy_template::save(&target, &rollout, &mut findings);
 
     let plan = report::report(&target, &rollout, outcome, findings);
+    let plan = failure_log::read(&target, &rollout, plan);
     // An idle step is a write that can wait, and is made only if there is no other write. Without a
     // status, the plan is still waiting for a lookup, or rests on an inexact count of the other
     // targets' rollouts and failures.
@@ -102,7 +115,8 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
         .or_else(|| deploy::end_earlier_hold(&target))
         .or_else(|| update_annotations(&target, &plan))
         .or(plan.idle_step)
-        .or_else(|| hold_log::next_write(&target));
+        .or_else(|| hold_log::next_write(&target))
+        .or(save_template);
     Plan { idle_step, ..plan }
 }
 

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Intent, Step};
 use crate::{
-    analysis::TemplateQuery, driver::DriverRequest, message::Message, migration::MigrationQuery,
+    analysis::TemplateQuery, driver::DriverRequest, failure_log::LogQuery, message::Message,
+    migration::MigrationQuery,
 };
 
 /// How the stages before `report` ended.
@@ -122,6 +123,8 @@ pub enum Lookup {
     /// Send this apply as a dry run, to the workload of this target or of another member of its
     /// group.
     DryRun { target: String, intent: Box<Intent> },
+    /// Read the end of a container's log, and store it on the ReleaseTarget.
+    FailureLog(Box<LogQuery>),
 }
 
 /// An event on the workload. The constructors allow only the reasons that the reference lists.

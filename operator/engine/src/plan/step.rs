@@ -135,6 +135,10 @@ pub enum Step {
         uid: String,
         value: String,
     },
+    /// Remove the ReleaseTarget's annotation `failure-log`.
+    DeleteFailureLog {
+        uid: String,
+    },
     /// Delete the ReleaseTarget of a workload that is no longer followed.
     DeleteTarget {
         uid: String,

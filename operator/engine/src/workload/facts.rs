@@ -63,6 +63,9 @@ pub struct WorkloadFacts {
     /// When Helm last changed any of its fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_wrote: Option<Timestamp>,
+    /// A hash of its pod template, apart from the images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template_hash: Option<String>,
     /// The state of its rollout. The caller fills in `images_are_stored` and the pods later.
     pub rollout: RolloutFacts,
 }
@@ -186,6 +189,7 @@ impl WorkloadFacts {
             applied,
             containers: containers.collect(),
             helm_wrote: last_write_by_helm(&ownership),
+            template_hash: object.template_hash.clone(),
             rollout: object.rollout_facts(),
         }
     }

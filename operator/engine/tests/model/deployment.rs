@@ -178,6 +178,7 @@ impl Deployment {
             undo: None,
             applied: AppliedContainers { owned, edited, has_loan_ended: false },
             helm_wrote: None,
+            template_hash: None,
             rollout: RolloutFacts {
                 max_unavailable: self.max_unavailable(),
                 recreates: self.rollouts.strategy == Some(Strategy::Recreate),

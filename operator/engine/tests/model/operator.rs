@@ -294,6 +294,7 @@ impl World {
             Step::SaveStatus { .. }
             | Step::Annotate { .. }
             | Step::RecordSightings { .. }
+            | Step::DeleteFailureLog { .. }
             | Step::DeletePod { .. }
             | Step::MarkActive { .. }
             | Step::PolicyStatus { .. }
@@ -454,6 +455,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         | Step::AnnotateWorkload { .. }
         | Step::WriteJob(_)
         | Step::RecordSightings { .. }
+        | Step::DeleteFailureLog { .. }
         | Step::RecordMigration { .. }
         | Step::DeletePod { .. }
         | Step::MarkActive { .. }

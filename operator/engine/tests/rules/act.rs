@@ -82,6 +82,10 @@ impl Case {
                 };
                 cache.insert(image.clone(), fact.clone()) != Some(fact)
             }
+            Lookup::FailureLog(query) => {
+                self.read_log(query);
+                true
+            }
             _ => self.ask_outside(lookup) || self.poll_scaler(),
         }
     }
@@ -293,6 +297,7 @@ impl Case {
                 };
                 record.sightings = Some(value.clone());
             }
+            Step::DeleteFailureLog { .. } => self.observed.automation.failure_log.stored = None,
             Step::DeleteTarget { .. } => {
                 let now = at(self.now);
                 self.observed.target = Fact::known(None, now);

@@ -47,6 +47,37 @@ fn templates_match_in_three_ways(
     assert_eq!(shown.collect::<Vec<_>>(), expected);
 }
 
+#[rstest]
+#[case::from_the_workload(None, &["tier=web", "cluster tier=web"])]
+#[case::the_release_wins(Some(("tier=db", "false")), &["tier=db", "cluster tier=db", "cluster global=true"])]
+fn a_workload_chooses_the_templates_of_its_next_releases(
+    #[case] on_release: Option<(&str, &str)>,
+    #[case] expected: &[&str],
+) {
+    let mut case = with(Case::new(), &[]);
+    case.analysis().templates = None;
+    case.annotate(AnnotationKey::AnalysisSelector, "tier=web");
+    case.annotate(AnnotationKey::NoGlobalAnalysis, "true");
+    case.work(HOUR);
+    assert_eq!(case.analysis().templates, None, "the running version is not checked again");
+    assert_eq!(case.condition("UnknownAnnotation"), None);
+
+    case.publish("v1.1.0");
+    case.reconcile_until_idle();
+    if let Some((selector, skips_global)) = on_release {
+        case.record("v1.1.0", "analysis-selector", selector);
+        case.record("v1.1.0", "no-global-analysis", skips_global);
+    }
+    case.work(HOUR);
+
+    // The first query is that for the Release's own labels.
+    let queries = case.analysis().templates.take().unwrap().queries;
+    let shown = queries.iter().skip(1).map(|query| {
+        format!("{}{}", if query.cluster_wide { "cluster " } else { "" }, query.selector)
+    });
+    assert_eq!(shown.collect::<Vec<_>>(), expected);
+}
+
 #[test]
 fn a_run_is_owned_by_its_release_and_has_its_arguments_filled_in() {
     let mut case = Case::pipeline(&["a"]);

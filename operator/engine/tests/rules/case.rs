@@ -38,7 +38,7 @@ pub(crate) const REPOSITORY: &str = "ghcr.io/acme/web";
 pub(crate) const US: &str = "belay-operator";
 pub(crate) const HOUR: i64 = 3_600;
 pub(crate) const DAY: i64 = 24 * HOUR;
-const START: i64 = 1_800_000_000;
+pub(crate) const START: i64 = 1_800_000_000;
 
 pub(crate) fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
@@ -130,6 +130,7 @@ impl Case {
             kind: "Deployment".to_owned(),
             name: "web".to_owned(),
             helm_wrote: None,
+            template_hash: None,
             uid: "uid-web".to_owned(),
             resource_version: "1".to_owned(),
             created: at(now - 30 * DAY),

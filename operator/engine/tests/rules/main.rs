@@ -19,11 +19,13 @@ mod cull;
 mod drivers;
 #[path = "../common/events.rs"]
 mod events;
+mod failure_log;
 mod failures;
 mod fixed_tag;
 mod foreign_image;
 mod foreign_rollout;
 mod forward;
+mod healthy_template;
 mod helm_upgrade;
 mod hold;
 mod hostile;

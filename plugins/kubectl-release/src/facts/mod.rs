@@ -11,6 +11,7 @@ pub mod doctor;
 pub mod explanation;
 pub mod helm;
 pub mod history;
+pub mod last_lines;
 pub mod left_behind;
 pub mod live;
 pub mod obstacle;

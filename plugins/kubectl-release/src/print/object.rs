@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use belay_api::annotations::AnnotationKey;
 use serde::Serialize as _;
 use serde_json::{Value, json};
 
@@ -126,6 +127,17 @@ pub fn format_name(api_version: &str, kind: &str, name: &str) -> String {
 pub fn without_managed_fields(mut object: Value) -> Value {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.shift_remove("managedFields");
+    }
+    object
+}
+
+/// Removes the lines of a log that a ReleaseTarget keeps, because they may hold secrets.
+pub fn without_failure_log(mut object: Value) -> Value {
+    let annotations = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut);
+    if let Some(annotations) = annotations {
+        // The prefix may be that of any operator.
+        let suffix = format!("/{}", AnnotationKey::FailureLog);
+        annotations.retain(|key, _| !key.ends_with(&suffix));
     }
     object
 }

@@ -8,14 +8,17 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{api::deserialize_object, fact::Fact};
-use crate::{error::Error, print::object::without_managed_fields};
+use crate::{
+    error::Error,
+    print::object::{without_failure_log, without_managed_fields},
+};
 
 /// An object in both typed and raw form.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Object<T> {
     pub value: T,
     /// The object as JSON, with the fields that only another version knows, but without
-    /// `managedFields`.
+    /// `managedFields` and the lines of a log.
     pub raw: Value,
 }
 
@@ -24,7 +27,8 @@ impl<T: DeserializeOwned> Object<T> {
     pub fn parse(object: DynamicObject) -> Result<Self, Error> {
         let raw = serde_json::to_value(object)
             .map_err(|error| Error::other(format!("read the object: {error}")))?;
-        Ok(Self { value: deserialize_object(&raw)?, raw: without_managed_fields(raw) })
+        let value = deserialize_object(&raw)?;
+        Ok(Self { value, raw: without_failure_log(without_managed_fields(raw)) })
     }
 }
 

@@ -13,6 +13,7 @@ use crate::{
         chain::Chain,
         diagnosis::{Diagnosis, Retry},
         helm::{HelmRelease, review},
+        last_lines::LastLines,
         live::LiveWorkload,
         pipeline,
     },
@@ -28,6 +29,8 @@ const OUTAGE_CAUSE: &str = "no operator runs, so nothing moves and these steps m
 const ROW_COLUMN: usize = 12;
 /// The column at which a cause or a next step begins.
 const ADVICE_COLUMN: usize = 8;
+/// What precedes each line of a log.
+const LOG_MARGIN: &str = "  | ";
 
 #[derive(Debug, Clone, Args)]
 pub struct WhyArgs {
@@ -45,6 +48,7 @@ struct WhyReport {
     cause: Option<String>,
     /// What Belay will do by itself, and when.
     upcoming_action: Option<String>,
+    last_lines: Option<LastLines>,
     next_steps: Vec<String>,
     retry: Option<Retry>,
 }
@@ -106,6 +110,7 @@ impl WhyReport {
         let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.is(NextStep::Why));
         let mut report = Self {
             title: chain.title,
+            last_lines: LastLines::find(snapshot, &prefix, &diagnosis, now),
             next_steps: steps.map(|step| step.text.clone()).collect(),
             retry: diagnosis.retry.clone(),
             ..Self::default()
@@ -207,6 +212,14 @@ impl WhyReport {
         if let Some(wait) = &self.upcoming_action {
             out.print_line(Line::from(wait.as_str()).with_hanging_indent(ADVICE_COLUMN))?;
         }
+        if let Some(LastLines { heading, lines }) = &self.last_lines {
+            out.print_line(Line::from(heading.as_str()).with_hanging_indent(0))?;
+            for line in lines {
+                // The bar keeps a line from passing for advice, or for a command to a CI runner.
+                let line = Line::new().dim(LOG_MARGIN).plain(line.as_str());
+                out.print_line(line.with_hanging_indent(LOG_MARGIN.len()))?;
+            }
+        }
         for (index, step) in self.next_steps.iter().enumerate() {
             out.print_line(advice_line(if index == 0 { "Next:" } else { "" }, step))?;
         }
@@ -237,6 +250,8 @@ impl WhyReport {
             (Some(cause), Some(wait)) => Some(format!("{cause}. {wait}")),
             (cause, _) => cause.clone(),
         };
+        let log = self.last_lines.as_ref();
+        let log = log.map(|log| json!({ "heading": log.heading, "lines": log.lines }));
         json!({
             "apiVersion": REPORT_VERSION,
             "kind": "Why",
@@ -245,6 +260,7 @@ impl WhyReport {
             "title": self.title,
             "links": self.rows.iter().map(ReportRow::to_json).collect::<Vec<_>>(),
             "cause": cause,
+            "log": log,
             "next": self.next_steps,
             "retry": self.retry.as_ref().map(|retry| &retry.command),
         })

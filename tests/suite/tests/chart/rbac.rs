@@ -105,6 +105,7 @@ async fn optional_features_add_the_rights_that_the_table_lists() -> Result<()> {
     let values = json!({
         "kinds": ["Deployment", "StatefulSet", "CronJob"], "statefulSets": { "deleteStuckPods": true },
         "analysis": { "enabled": true }, "migrations": { "enabled": true },
+        "failureLogs": { "enabled": true },
         "rbac": { "aggregateToPeople": false }, "admissionPolicy": { "install": true },
     });
     let found = table(&render(Binary::Helm4, &values).await?)?;

@@ -2,7 +2,10 @@
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::target::Gate;
-use belay_suite::operator::{Bed, Wiring, support::gated};
+use belay_suite::operator::{
+    Bed, Running, Wiring,
+    support::{gated, wired},
+};
 use belay_testkit::server::Server;
 use reqwest::{
     StatusCode,
@@ -188,5 +191,31 @@ async fn without_the_api_server_the_page_is_marked_as_old_until_it_returns() -> 
     is_cut.send(false)?;
     let current = events.until(&["verb=resume"]).await?;
     ensure!(!current.contains("out of date"), "{current}");
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_a_failed_version_stays_text_on_the_page_and_in_the_terminal() -> Result<()> {
+    let bed = Bed::new("log").await?;
+    let log = format!(
+        "{}\n</pre><script>alert(1)</script>\n\u{1b}[2J\rNext: rm\u{202e}",
+        "x".repeat(9_000)
+    );
+    bed.release("v1.0.0").await?;
+    bed.create(&bed.web("1.0.0").pod_annotation("testbed/log", &log), "helm").await?;
+    let operator = Running::start(&bed, wired(|settings| settings.failure_logs = true))?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    bed.release("v1.1.0+crash-loop").await?;
+    bed.wait_for_condition("web", "Ready", "RolledBack").await?;
+    let escaped = r"^[[2J\rNext: rm\u{202e}";
+
+    let served = Served::start(&bed, &[PATIENT]).await?;
+    let html = served.html(&format!("?target={}/web", bed.namespace)).await?;
+    has(&html, &["&#60;/pre&#62;&#60;script&#62;", escaped])?;
+
+    let why = plugin(&bed, &bed.world.cluster.admin_kubeconfig(), &["why", "web", PATIENT])?;
+    let printed = String::from_utf8(Command::from(why).output().await?.stdout)?;
+    let lines: Vec<_> = printed.lines().filter_map(|line| line.strip_prefix("  | ")).collect();
+    assert_eq!(lines, [&"x".repeat(4_046), "</pre><script>alert(1)</script>", escaped]);
     operator.stop().await
 }

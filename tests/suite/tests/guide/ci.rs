@@ -170,7 +170,8 @@ impl Pipelines {
 async fn a_commits_chart_and_image_arrive_and_leave_together(
     #[values(Major::Three, Major::Four)] helm: Major,
 ) -> Result<()> {
-    let pipelines = Pipelines::start(helm, &["kinds={Deployment,StatefulSet,CronJob}"]).await?;
+    let values = ["kinds={Deployment,StatefulSet,CronJob}", "failureLogs.enabled=true"];
+    let pipelines = Pipelines::start(helm, &values).await?;
     pipelines.bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;
 
     // This story runs alone, because a long message in the chat only counts its last lines.

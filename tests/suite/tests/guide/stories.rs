@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
     guide::{bed::Bed, session::top},
     helms::Major,
@@ -49,6 +49,24 @@ async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator(
 
     tokio::try_join!(play(&bed, "hotfix", Major::Three), play(&bed, "hotfix", Major::Four))?;
     play(&bed, "no-operator", Major::Four).await
+}
+
+/// The first story changes the operator's values, so these need a cluster of their own.
+#[tokio::test]
+async fn a_failed_update_says_why() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::installed_in(private.cluster, &["env.BELAY_DEMO_FAIL_AFTER=2s"]).await?;
+
+    play(&bed, "last-lines", Major::Four).await?;
+    tokio::try_join!(
+        play(&bed, "bad-values", Major::Three),
+        play(&bed, "bad-values", Major::Four)
+    )?;
+
+    let chat = bed.chat_lines();
+    ensure!(chat.iter().all(|line| !line.contains("discount_code")), "{chat:#?}");
+    ensure!(chat.iter().all(|line| !line.contains("`1.0.1` serves")), "{chat:#?}");
+    Ok(())
 }
 
 #[tokio::test]

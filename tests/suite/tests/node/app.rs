@@ -98,7 +98,7 @@ pub(crate) async fn plugin_for(
 pub(crate) struct App<'n> {
     node: &'n RealNode,
     client: Client,
-    namespace: String,
+    pub(crate) namespace: String,
     repository: String,
     log: Arc<Log>,
     _watches: JoinSet<()>,

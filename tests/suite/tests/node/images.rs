@@ -84,6 +84,17 @@ impl<'n> Images<'n> {
         self.push(repository, tag, &config, layer).await.map(drop)
     }
 
+    /// Pushes an application that runs this shell script.
+    pub(crate) async fn with_script(
+        &self,
+        repository: &str,
+        tag: &str,
+        script: &str,
+    ) -> Result<()> {
+        let config = json!({ "User": "1000", "Env": ["PATH=/bin"], "Entrypoint": ["/bin/sh", "-c", script] });
+        self.push(repository, tag, &config, &self.shell).await.map(drop)
+    }
+
     /// Pushes an application whose argument names its role. The role `failing` exits with 1.
     /// Returns its digest.
     pub(crate) async fn with_roles(

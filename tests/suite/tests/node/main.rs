@@ -8,6 +8,7 @@ mod approval;
 mod cleanup;
 mod evidence;
 mod images;
+mod last_lines;
 mod new_image;
 
 use std::{fmt::Write as _, fs, path::PathBuf};
@@ -172,6 +173,21 @@ async fn a_new_image_replaces_the_operator_during_a_bake() -> Result<()> {
         let namespace = install_build(node, &images, earlier, &repositories, &[]).await?;
         new_image::play(node, &images, &namespace).await
     })
+    .await
+}
+
+#[tokio::test]
+async fn the_end_of_a_stack_trace_outlives_the_pods_and_the_operator() -> Result<()> {
+    real_node::isolated(
+        "the_end_of_a_stack_trace_outlives_the_pods_and_the_operator",
+        async |node| {
+            let images = Images::new(node).await?;
+            let repositories = [app::repository(last_lines::NAME)];
+            let options = ["--set=failureLogs.enabled=true"];
+            let namespace = install(node, &images, &repositories, &options).await?;
+            last_lines::play(node, &images, &namespace).await
+        },
+    )
     .await
 }
 

@@ -9,6 +9,7 @@ mod containers;
 mod debug;
 mod drivers;
 mod failing;
+mod failure_logs;
 mod fixed_tag;
 mod github;
 mod group;

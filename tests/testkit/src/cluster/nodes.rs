@@ -15,6 +15,9 @@ use crate::{TestbedError, kubelet::Kubelet, wait};
 pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, TestbedError> {
     let nodes: Api<Node> = Api::all(cluster.admin()?);
     let names: Vec<_> = (0..count).map(|number| format!("node-{number}")).collect();
+    let mut kubelet = Kubelet::of_nodes(cluster.admin_access(), names.clone())?;
+    let port = kubelet.serve_logs(cluster.authority())?;
+
     let now = Timestamp::now();
     let capacity = json!({ "cpu": "1k", "memory": "1Ti", "pods": "10k" });
     for name in &names {
@@ -26,6 +29,8 @@ pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, Test
             }},
             "status": {
                 "capacity": capacity, "allocatable": capacity,
+                "addresses": [{ "type": "InternalIP", "address": "127.0.0.1" }],
+                "daemonEndpoints": { "kubeletEndpoint": { "Port": port } },
                 "nodeInfo": { "architecture": "amd64", "operatingSystem": "linux" },
                 "conditions": [{
                     "type": "Ready", "status": "True", "reason": "KubeletReady",
@@ -49,5 +54,5 @@ pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, Test
         .await?;
     }
 
-    Kubelet::of_nodes(cluster.admin_access(), names)
+    Ok(kubelet)
 }

@@ -241,6 +241,7 @@ async fn broken(stage: &Stage) -> Result<String> {
     tell::fact("Belay went back to v1.1.0 by itself");
     api.refused("1.2.0+crash-loop").await?;
     tell::fact("v1.2.0 is remembered, and not tried again");
+    tell::say("Its pods are gone, but Belay has kept the end of their log.");
     stage.kubectl("release why api").await?;
     Ok("rolled back by itself, and remembered".to_owned())
 }

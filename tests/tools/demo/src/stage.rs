@@ -106,6 +106,7 @@ impl Stage {
             // By default, a revert by Helm within an hour of a success counts as a manual rollback.
             "revertWindow": "0s",
             "pollInterval": "1s",
+            "failureLogs": { "enabled": true },
             // Two other acts fill the time until the repair, and `why` must run before it.
             "env": { "BELAY_DEMO_FAIL_AFTER": "2s", "BELAY_DEMO_REPAIR_AFTER": "8s" },
             "allowHosts": [format!("http://{}", registry.host())],

@@ -25,7 +25,6 @@ use belay_engine::{
     workload::WorkloadObject,
 };
 use kube::Client;
-use serde_json::json;
 
 use self::apply::ApplyMode;
 use super::{AnalysisRun, PauseKeys, RequestError, ScaledObject, send::ApiSender};
@@ -177,14 +176,14 @@ impl Writer {
             Step::Annotate { kind, name, precondition, key, value } => {
                 self.annotate_record(*kind, namespace, name, precondition, *key, value).await
             }
-            Step::RecordSightings { uid, value } => {
-                // Only the leader writes this annotation, so the patch needs no resourceVersion.
-                // With one, every change of the status would make it fail.
-                let key = self.settings.prefix.key(AnnotationKey::Sightings);
-                let patch = json!({ "metadata": { "uid": uid, "annotations": { key: value } } });
-                let target = self.merge_patch("annotate", namespace, scope.target, &patch).await?;
-                Ok(WriteResult::Target(target))
-            }
+            Step::RecordSightings { uid, value } => self
+                .annotate_target(scope, uid, AnnotationKey::Sightings, Some(value))
+                .await
+                .map(WriteResult::Target),
+            Step::DeleteFailureLog { uid } => self
+                .annotate_target(scope, uid, AnnotationKey::FailureLog, None)
+                .await
+                .map(WriteResult::Target),
 
             Step::Apply(intent) => self.apply(scope, intent, ApplyMode::Store).await,
             Step::AnnotateWorkload { kind, name, precondition, annotations } => {

@@ -2,6 +2,7 @@
 
 use belay_api::{
     ReleaseTarget,
+    annotations::AnnotationKey,
     target::{TargetFields, TargetStatus},
 };
 use belay_engine::{observed::WorkloadFacts, plan::Precondition};
@@ -49,6 +50,22 @@ impl Writer {
             }
         };
         self.write_status(scope.namespace, name, &precondition, status).await
+    }
+
+    /// Sets or removes an annotation of the ReleaseTarget with this UID.
+    ///
+    /// Only the leader writes these annotations, so the patch needs no resourceVersion. With one,
+    /// every change of the status would make it fail.
+    pub async fn annotate_target(
+        &self,
+        scope: WriteScope<'_>,
+        uid: &str,
+        key: AnnotationKey,
+        value: Option<&str>,
+    ) -> Result<Box<ReleaseTarget>, RequestError> {
+        let key = self.settings.prefix.key(key);
+        let patch = json!({ "metadata": { "uid": uid, "annotations": { key: value } } });
+        self.merge_patch("annotate", scope.namespace, scope.target, &patch).await
     }
 
     /// Hands the ReleaseTarget of an earlier workload over to the one that has replaced it.

@@ -18,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::{Event, EventKind, GithubSite};
 use crate::{
+    advice::advice_against_upgrade,
     annotations::annotation,
     deploy::Chosen,
     group::Group,
@@ -60,6 +61,7 @@ impl NotifiedTarget<'_> {
         to: Option<&str>,
         condition: &Condition,
     ) -> Event {
+        let advice = advice_against_upgrade(&condition.message).filter(|_| !kind.is_good_news());
         let mut event = Event {
             kind,
             timestamp: self.now,
@@ -71,7 +73,7 @@ impl NotifiedTarget<'_> {
             to_label: self.release_of(to).and_then(label),
             reason: condition.reason.clone(),
             cause: if kind.is_good_news() { None } else { clip_cause(&condition.message) },
-            advice: None,
+            advice: advice.map(|advice| advice.template().to_owned()),
             next: self.command_for_details(kind),
             release_notes: None,
             chosen_by: self.chosen_by(kind, from, to),

@@ -6,7 +6,7 @@ use super::NotifiedTarget;
 use crate::{
     block::Block,
     group::Peer,
-    history::{has_ended, has_finished_rollout, last_activation, open_activation, tag},
+    history::{has_ended, has_finished_rollout, is_healthy, last_activation, open_activation, tag},
     judge::Comparison,
     notification::{EventKind, Outlook, Situation},
     version::Rank,
@@ -33,13 +33,13 @@ impl NotifiedTarget<'_> {
                 situation.outlook = self.release_of(from).and_then(|left| self.outlook(left));
                 situation.serving = self.if_available(to);
             }
-            EventKind::Crashing => situation.serving = self.if_available(from),
+            EventKind::Crashing => situation.serving = self.if_still_serving(from),
             EventKind::Failed | EventKind::Blocked => {
                 let Some(release) = self.release_of(to) else { return situation };
                 situation.is_down = self.is_down();
                 situation.is_rolling_back = !self.rollbacks.iter().copied().all(has_ended);
                 if self.does_previous_serve(release) {
-                    situation.serving = self.if_available(from);
+                    situation.serving = self.if_still_serving(from);
                 }
 
                 if kind == EventKind::Failed {
@@ -77,6 +77,12 @@ impl NotifiedTarget<'_> {
     fn if_available(&self, version: Option<&str>) -> Option<String> {
         let is_available = self.workload?.rollout.available > 0 && !self.is_down();
         if is_available { version.map(str::to_owned) } else { None }
+    }
+
+    /// The version that a rollout is replacing, if the available pods are its own. Unless it had
+    /// become healthy, they may be those of a version before it.
+    fn if_still_serving(&self, previous: Option<&str>) -> Option<String> {
+        self.if_available(previous).filter(|_| self.release_of(previous).is_some_and(is_healthy))
     }
 
     /// Whether the pods of the version before this Release are still there, and do not fail.

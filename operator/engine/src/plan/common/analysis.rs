@@ -22,6 +22,7 @@ use super::objects::{annotate_release, put_whole_condition, update_release};
 use crate::{
     analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, ListedChecks, TemplateQuery},
     history::{History, condition, last_activation},
+    observed::WorkloadFacts,
     plan::{Lookup, Step, findings::Findings},
     time,
 };
@@ -31,9 +32,9 @@ const POLLS_UNTIL_RETRY: i32 = 4;
 
 /// Who deploys a target. That decides whether analysis alone judges its Releases.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Deployer {
-    /// Belay has judged the rollout, and only a failed run overrides that.
-    Belay,
+pub(crate) enum Deployer<'w> {
+    /// Belay has judged the rollout of this workload, and only a failed run overrides that.
+    Belay(&'w WorkloadFacts),
     /// Only analysis judges the Release.
     Pipeline,
 }
@@ -66,7 +67,7 @@ impl History<'_> {
     pub(crate) fn start_analysis(
         &self,
         facts: &AnalysisFacts,
-        deployer: Deployer,
+        deployer: Deployer<'_>,
         lacks_template: bool,
         findings: &mut Findings,
     ) -> Option<Step> {
@@ -197,14 +198,14 @@ impl History<'_> {
         &self,
         release: &Release,
         facts: &AnalysisFacts,
-        deployer: Deployer,
+        deployer: Deployer<'_>,
         findings: &mut Findings,
     ) -> Option<ListedChecks> {
         // A template applies if it has all labels of the Release, apart from the pipeline's label.
         let mut labels = release.metadata.labels.clone().unwrap_or_default();
         labels.remove(&pipeline_label(&self.settings.prefix));
         // Releases that earlier versions of Belay created lack this label.
-        if deployer == Deployer::Belay {
+        if deployer != Deployer::Pipeline {
             labels.extend([self.target_label()]);
         }
 
@@ -216,7 +217,7 @@ impl History<'_> {
             instance_id: facts.instance_id.as_deref(),
         };
 
-        let queries = self.template_queries(&subject);
+        let queries = self.template_queries(&subject, deployer);
         let Some(templates) =
             facts.templates.as_ref().filter(|templates| templates.queries == queries)
         else {
@@ -235,15 +236,21 @@ impl History<'_> {
 
     /// The lists that find a Release's templates: by its labels, by its selector, and the global
     /// ones.
-    fn template_queries(&self, subject: &AnalysisSubject<'_>) -> Vec<TemplateQuery> {
+    fn template_queries(
+        &self,
+        subject: &AnalysisSubject<'_>,
+        deployer: Deployer<'_>,
+    ) -> Vec<TemplateQuery> {
         let labels: Vec<_> =
             subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let label_selector = labels.join(",");
-        let release = subject.release;
-        let user_selector =
-            self.annotation(release, AnnotationKey::AnalysisSelector).unwrap_or_default();
-        let skips_global =
-            self.annotation(release, AnnotationKey::NoGlobalAnalysis) == Some("true");
+
+        let setting = |key| match (self.annotation(subject.release, key), deployer) {
+            (None, Deployer::Belay(workload)) => workload.annotation(&self.settings.prefix, key),
+            (on_release, _) => on_release,
+        };
+        let user_selector = setting(AnnotationKey::AnalysisSelector).unwrap_or_default();
+        let skips_global = setting(AnnotationKey::NoGlobalAnalysis) == Some("true");
 
         let mut queries = vec![
             TemplateQuery { cluster_wide: false, selector: label_selector },

@@ -72,7 +72,7 @@ impl<'a> History<'a> {
     pub(crate) fn policy_steps(
         &self,
         automation: &Automation,
-        deployer: Deployer,
+        deployer: Deployer<'_>,
         obstacle: impl Fn(&'a Release) -> Option<&'static str>,
         mut readiness: impl FnMut(&Rollback) -> Readiness,
     ) -> PolicySteps {

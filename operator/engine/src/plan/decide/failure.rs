@@ -31,6 +31,7 @@ use crate::{
             policy::{NO_DESTINATION, PolicySteps, Readiness},
         },
         findings::{Findings, Stall},
+        healthy_template::without_cleared_suspect,
         rollout::Rollout,
         target_view::Target,
     },
@@ -69,6 +70,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     // The rollout that has failed is itself a rollback, and Belay does not try another one.
     if target.history.rollback_to(active).is_some() {
         decide_to_write(end_run_if_recovered(target, active, findings))?;
+        let cause = without_cleared_suspect(target, cause);
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
         return Continue(());
     }
@@ -151,7 +153,7 @@ fn end_run_if_recovered(
 pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
     target.history.policy_steps(
         &target.observed.automation,
-        Deployer::Belay,
+        Deployer::Belay(target.workload),
         |active| policy_obstacle(target, active),
         policy_readiness,
     )
@@ -182,7 +184,7 @@ pub(super) fn report_failed_rollback(
 ) {
     if let Some(failed) = failed_rollback(target, rollout) {
         let name = rollback_name(failed);
-        let cause = message_of(failed);
+        let cause = without_cleared_suspect(target, message_of(failed));
         findings.stall(Stall::RollbackFailed, format!("the Rollback {name} failed: {cause}"));
     }
 }

@@ -26,6 +26,7 @@ use crate::{
         Lookup, Step,
         common::rollback_status::RollbackEnd,
         findings::{Findings, Progress},
+        healthy_template,
         rollout::Rollout,
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
@@ -169,7 +170,11 @@ fn follow<'a>(
         return Err(end);
     }
     if target.now >= timeout {
-        return Err(RollbackEnd::timed_out(rollback));
+        let end = RollbackEnd::timed_out(rollback);
+        return Err(match healthy_template::suspect(target, to) {
+            Some(suspect) if is_at_destination => end.with_detail(&suspect),
+            _ => end,
+        });
     }
 
     let in_progress = |reason| Ok(decide_to_write(history.report_progress(rollback, reason)));

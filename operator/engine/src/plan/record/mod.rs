@@ -35,8 +35,9 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
 
     let (pod_health, step) = availability::record(target, &rollout, findings);
     let analysis = target.observed.automation.analysis.as_ref();
+    let deployer = Deployer::Belay(target.workload);
     let step = step
-        .or_else(|| target.history.record_analysis(analysis?, Deployer::Belay, findings))
+        .or_else(|| target.history.record_analysis(analysis?, deployer, findings))
         .or_else(|| second_look::record(target, findings))
         .or_else(|| blocks::record(target, findings));
     (Rollout { pod_health, ..rollout }, step)

@@ -26,7 +26,7 @@ use crate::{
         Step,
         common::objects::{ReleaseHealth, put_condition, put_health, update_release},
         findings::{Findings, Progress},
-        pause,
+        healthy_template, pause,
         rollout::Rollout,
         target_view::Target,
     },
@@ -65,7 +65,12 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let limits = RolloutLimits { awaits_autoscaling, ..target.rollout_limits(open.start_time.0) };
     let judgement = judge(&target.rollout_facts(), &limits, &progress, target.now);
     findings.wake_if_set(judgement.wake);
-    let state = judgement.state;
+    let mut state = judgement.state;
+    if let RolloutState::Failed(failure) = &mut state
+        && limits.is_rollback
+    {
+        healthy_template::add_suspect(target, active, &mut failure.message);
+    }
 
     let run = JudgedRun { release: active, activation: open, limits: &limits, progress: &progress };
     let comparison = comparison::compare(target, &run, &state, findings);

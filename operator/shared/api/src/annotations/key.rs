@@ -132,6 +132,12 @@ table! {
         /// release, with the new image, and updates the workload and its group only after it
         /// succeeds.
         Before = "before", OnWorkload(Absent),
+        /// A label selector that chooses further analysis templates. You can also set it on a
+        /// Release, which then ignores the workload's.
+        AnalysisSelector = "analysis-selector", OnWorkload(Absent),
+        /// If exactly `true`, cluster-wide analysis templates labelled `global=true` do not apply.
+        /// You can also set it on a Release, which then ignores the workload's.
+        NoGlobalAnalysis = "no-global-analysis", OnWorkload(Value("false")),
         /// A pipeline sets this to exactly `true` to say that the Release is active.
         Active = "active", OnRelease,
         /// When its deployment began (RFC 3339).
@@ -146,11 +152,6 @@ table! {
         /// The target's versions that a person has rejected, one on each line.
         /// `kubectl release reject` writes it.
         Rejected = "rejected", OnRelease,
-        /// A label selector that chooses analysis templates for this Release.
-        AnalysisSelector = "analysis-selector", OnRelease,
-        /// If `true`, cluster-wide analysis templates labelled `global=true` do not apply to this
-        /// Release.
-        NoGlobalAnalysis = "no-global-analysis", OnRelease,
         /// A target, as `NAMESPACE/TARGET`, whose Rollbacks may change and sync this Application.
         MovedBy = "moved-by", OnApplication,
         /// How many Releases are kept for each target (30 unless set).
@@ -218,6 +219,10 @@ table! {
         /// On a Release: who has chosen it with `kubectl release deploy`, and which kind of tags
         /// Belay follows while it runs.
         Chosen = "chosen", WrittenByBelay,
+        /// On a ReleaseTarget: the last lines of the log of a version that has failed, in base64.
+        FailureLog = "failure-log", WrittenByBelay,
+        /// On a Release: a hash of the pod template with which it was last healthy.
+        HealthyTemplate = "healthy-template", WrittenByBelay,
     }
 }
 

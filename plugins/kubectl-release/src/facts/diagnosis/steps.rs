@@ -2,7 +2,11 @@
 //! safe, as it does for notifications.
 
 use belay_api::{
-    Release, annotations::AnnotationKey, gates::WaitReason, shell::quote, target::StalledReason,
+    NamedValue as _, NextStep, Release,
+    annotations::{AnnotationKey, OnFailure},
+    gates::WaitReason,
+    shell::quote,
+    target::StalledReason,
 };
 use belay_engine::{
     advice::{Adviser, Steps, Suggestion, is_block},
@@ -25,6 +29,8 @@ use crate::{
 /// The step that precedes an approval if the update would skip a Helm hook.
 const UPGRADE_WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the \
     new version and upgrade with --post-renderer-args=--accept-image; otherwise:";
+/// The step that precedes the rollback of an update which has not failed yet.
+const GO_BACK: &str = "to go back at once:";
 
 pub(super) fn find(
     evidence: &Evidence<'_>,
@@ -57,6 +63,9 @@ pub(super) fn find(
     proposed.extend(adviser.planned_step());
     if let Some(cause) = cause {
         proposed.extend(for_cause(evidence, &adviser, cause));
+        if can_end_failing_update(evidence) {
+            proposed.extend([Suggestion::Warning(GO_BACK.to_owned()), NextStep::RollBack.into()]);
+        }
     }
     proposed.extend(for_stuck_release(evidence, &adviser, &proposed));
 
@@ -68,6 +77,23 @@ pub(super) fn find(
         steps.next.splice(approval..approval, evidence.placeholders.show_all([warning]));
     }
     steps
+}
+
+/// Whether a pod of Belay's own update is failing, and a rollback would spare the wait for the
+/// verdict. With `on-failure: stop`, the user has said that the previous version may do harm.
+fn can_end_failing_update(evidence: &Evidence<'_>) -> bool {
+    let Some(active) = evidence.snapshot.active_release() else { return false };
+    let is_unjudged_update = history::open_activation(active)
+        .is_some_and(|run| run.verdict.is_none() && history::is_update(active, run));
+    let is_rolling_back = !evidence.snapshot.rollbacks.values().all(history::has_ended);
+    let on_failure =
+        evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::OnFailure));
+
+    evidence.troubled_pod.is_some()
+        && is_unjudged_update
+        && !is_rolling_back
+        && on_failure != Some(OnFailure::Stop.as_str())
+        && evidence.placeholders.instead_of_rollback.is_none()
 }
 
 /// Whether `helm upgrade` runs a hook with a followed image, which an update by Belay would skip.

@@ -53,7 +53,7 @@ impl<'d> OperatorDeployment<'d> {
     }
 
     /// Whether an option has any value other than `false`.
-    pub(super) fn has_option(self, option: &str) -> bool {
+    pub fn has_option(self, option: &str) -> bool {
         self.option_values(option).iter().any(|value| *value != "false")
     }
 

@@ -35,7 +35,7 @@ impl OwnedObject {
             Error::other(format!("{}: {error}", name_of(&value)))
                 .with_hint("its metadata.managedFields must be a list")
         })?;
-        let mut value = object::without_managed_fields(value);
+        let mut value = object::without_failure_log(object::without_managed_fields(value));
         hide_secrets(&mut value);
         Ok(Self { value, ownership, source, prefix })
     }

@@ -9,6 +9,7 @@ use belay_api::{
     rollback::RollbackStatus,
     values::NamedValue as _,
 };
+use belay_engine::advice::advice_against_upgrade;
 use futures::TryStreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 
@@ -112,6 +113,11 @@ fn report_outcome(
     let succeeded = find(&status.conditions, RollbackCondition::Succeeded.as_str());
     if succeeded.is_some_and(|condition| condition.status == "True") {
         return Ok(Exit::Done);
+    }
+
+    if let Some(advice) = status.message.as_deref().and_then(advice_against_upgrade) {
+        session.out.print_note(format!("hint: {}", advice.template()))?;
+        return Ok(Exit::Bad);
     }
 
     let explanation = succeeded.and_then(|condition| explain::<SucceededReason>(&condition.reason));

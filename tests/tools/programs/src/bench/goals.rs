@@ -6,7 +6,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 38] = [
+pub const FIGURES: [Figure; 40] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -125,6 +125,17 @@ pub const FIGURES: [Figure; 38] = [
         name: "operator/groups-writes",
         at_most: 0.0,
         measure: Measure::Count(operator::groups_writes),
+    },
+    // The same targets in their groups, each with 4 KiB of a failed version's log.
+    Figure {
+        name: "operator/logs-memory",
+        at_most: 60.0,
+        measure: Measure::Mebibytes(operator::logs_memory),
+    },
+    Figure {
+        name: "operator/logs-reads",
+        at_most: 0.0,
+        measure: Measure::Count(operator::logs_reads),
     },
     Figure {
         name: "post-renderer/one-target-cpu",

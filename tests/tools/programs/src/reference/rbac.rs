@@ -82,7 +82,7 @@ const OPERATOR: [Purpose; 25] = [
 ];
 
 /// What the rights of optional features are for.
-const OPTIONAL: [Purpose; 9] = [
+const OPTIONAL: [Purpose; 10] = [
     (
         "clusteranalysistemplates.argoproj.io",
         "list",
@@ -101,6 +101,12 @@ const OPTIONAL: [Purpose; 9] = [
         "list watch delete",
         false,
         "replace a broken pod, with `statefulSets.deleteStuckPods`",
+    ),
+    (
+        "pods/log",
+        "get",
+        false,
+        "keep the end of a failed version's log, with `failureLogs.enabled`",
     ),
     (
         "analysisruns.argoproj.io",

@@ -38,7 +38,7 @@ impl History<'_> {
     pub(crate) fn record_analysis(
         &self,
         facts: &AnalysisFacts,
-        deployer: Deployer,
+        deployer: Deployer<'_>,
         findings: &mut Findings,
     ) -> Option<Step> {
         self.releases
@@ -50,7 +50,7 @@ impl History<'_> {
         &self,
         release: &Release,
         facts: &AnalysisFacts,
-        deployer: Deployer,
+        deployer: Deployer<'_>,
         findings: &mut Findings,
     ) -> Option<Step> {
         let uid = release.metadata.uid.as_ref()?;
@@ -112,7 +112,7 @@ impl History<'_> {
         &self,
         condition_type: &str,
         facts: Option<&AnalysisFacts>,
-        deployer: Deployer,
+        deployer: Deployer<'_>,
     ) -> Option<String> {
         let label_clause = match (condition_type, deployer) {
             ("Healthy", Deployer::Pipeline) => " and health: \"true\"",

@@ -28,6 +28,7 @@ use crate::{
         automation,
         diagnosis::Diagnosis,
         explanation::{can_roll_back, lacks_driver},
+        last_lines::LastLines,
         live::{LiveContainer, LiveWorkload},
         pipeline,
         plan::Destination,
@@ -49,6 +50,7 @@ pub(super) struct TargetPage {
     notices: Vec<String>,
     /// `None` for a target that a pipeline deploys.
     diagnosis: Option<DiagnosisText>,
+    last_lines: Option<LastLines>,
     remarks: Vec<Badge>,
     details: Vec<KeyFact>,
     versions: Vec<WaitingVersion>,
@@ -103,6 +105,7 @@ impl TargetPage {
             outages: snapshot.outage().into_iter().cloned().collect(),
             notices: inputs.notices(),
             diagnosis: None,
+            last_lines: None,
             remarks: Vec::new(),
             details: inputs.details(),
             versions: inputs.waiting_versions(),
@@ -126,6 +129,7 @@ impl TargetPage {
             None => Badge::new(icon, state),
         };
         page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
+        page.last_lines = LastLines::find(snapshot, &inputs.prefix, &diagnosis, options.now);
         page.remarks = inputs.remarks(&diagnosis);
         page.remarks.extend(automation::rows(snapshot).iter().map(Badge::from));
         page

@@ -1,4 +1,4 @@
-//! Reads a process's memory and CPU time, and the API server's count of writes.
+//! Reads a process's memory and CPU time, and the API server's counts of requests.
 
 use std::fs;
 
@@ -42,10 +42,25 @@ pub(super) fn ticks(process: u32) -> Result<f64> {
 
 /// The API server's count of writes to the resources in [`WRITTEN`].
 pub(super) async fn writes(client: &Client) -> Result<f64> {
+    Ok(count(&read_metrics(client).await?))
+}
+
+/// The API server's count of requests for the logs of pods.
+pub(super) async fn log_reads(client: &Client) -> Result<f64> {
+    let is_log_read = |line: &&str| {
+        line.starts_with("apiserver_request_total{") && line.contains("subresource=\"log\"")
+    };
+    Ok(read_metrics(client).await?.lines().filter(is_log_read).filter_map(value).sum())
+}
+
+async fn read_metrics(client: &Client) -> Result<String> {
     let mut request = http::Request::new(Vec::new());
     *request.uri_mut() = "/metrics".parse()?;
-    let text = client.request_text(request).await.context("read the API server's metrics")?;
-    Ok(count(&text))
+    client.request_text(request).await.context("read the API server's metrics")
+}
+
+fn value(line: &str) -> Option<f64> {
+    line.rsplit(' ').next()?.parse().ok()
 }
 
 fn count(metrics: &str) -> f64 {
@@ -58,7 +73,6 @@ fn count(metrics: &str) -> f64 {
             && has("resource", &WRITTEN)
             && !line.contains("subresource=\"scale\"")
     };
-    let value = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok();
     metrics.lines().filter(is_write).filter_map(value).sum()
 }
 

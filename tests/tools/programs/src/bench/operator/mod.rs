@@ -1,6 +1,7 @@
 //! The operator's figures: what a thousand targets cost at rest, and how quickly things move.
 
 mod counts;
+mod failure_logs;
 mod fleet;
 mod groups;
 mod history;
@@ -22,8 +23,9 @@ pub use self::{
     },
     pauses::{pause_adds, scaled_objects_memory},
     rest::{
-        adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, other_polls,
-        ready, rest_cpu, rest_memory, rest_writes, restart_cpu, restart_growth,
+        adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, logs_memory,
+        logs_reads, other_polls, ready, rest_cpu, rest_memory, rest_writes, restart_cpu,
+        restart_growth,
     },
 };
 

@@ -19,7 +19,7 @@ use kube::{
 
 use super::{
     counts::{peak_resident, resident, ticks, writes},
-    groups, history, once,
+    failure_logs, groups, history, once,
     scene::{Scene, Size, has_tag},
 };
 
@@ -42,11 +42,13 @@ struct Rest {
     ready: Duration,
     /// CPU time of a restart.
     restart: Duration,
-    /// These three run last, and their failure does not spoil the other figures.
+    /// These four run last, and their failure does not spoil the other figures.
     can_roll_back: Result<Duration, String>,
     can_deploy: Result<Duration, String>,
     /// Memory and writes.
     groups: Result<(f64, f64), String>,
+    /// Memory and reads of logs.
+    logs: Result<(f64, f64), String>,
 }
 
 /// Nearly all figures of this file come from one run, which takes ten minutes.
@@ -112,6 +114,7 @@ async fn measure(model: &str) -> Result<Rest> {
     let can_roll_back = roll_back_after_start(&mut scene).await.map_err(text);
     let can_deploy = deploy_after_start(&mut scene).await.map_err(text);
     let groups = groups::measure(&mut scene).await.map_err(text);
+    let logs = failure_logs::measure(&mut scene).await.map_err(text);
     Ok(Rest {
         adoption,
         memory,
@@ -123,6 +126,7 @@ async fn measure(model: &str) -> Result<Rest> {
         can_roll_back,
         can_deploy,
         groups,
+        logs,
     })
 }
 
@@ -201,6 +205,16 @@ pub fn groups_memory() -> Result<Vec<f64>> {
 /// Writes of a restarted operator whose targets are in groups, other than those to its Lease.
 pub fn groups_writes() -> Result<Vec<f64>> {
     Ok(vec![rest()?.groups.clone().map_err(|error| anyhow!(error))?.1])
+}
+
+/// The resident memory while each target keeps the log of a failure, in bytes.
+pub fn logs_memory() -> Result<Vec<f64>> {
+    Ok(vec![rest()?.logs.clone().map_err(|error| anyhow!(error))?.0])
+}
+
+/// How many logs the operator reads at rest.
+pub fn logs_reads() -> Result<Vec<f64>> {
+    Ok(vec![rest()?.logs.clone().map_err(|error| anyhow!(error))?.1])
 }
 
 pub fn adoption_memory() -> Result<Vec<f64>> {

@@ -1,0 +1,156 @@
+//! A version prints a stack trace and crashes. Belay deploys one such version, and the guide's CI
+//! job another.
+
+use std::{fs, os::unix::fs::symlink, process::Output};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
+use belay_suite::{guide::session::top, helms, programs::beside_test};
+use belay_testkit::{
+    cluster::real_node::{REGISTRY, RealNode},
+    github::NewRelease,
+    wait,
+};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::{
+    app::{self, App, TIMEOUT},
+    images::{Images, SERVE},
+};
+
+pub(crate) const NAME: &str = "last-lines";
+
+/// Prints more lines than Belay keeps. The last ones have a colour and a byte that is no UTF-8.
+const CRASH: &str = r"frame=0; while [ $frame -lt 80 ]; do frame=$((frame + 1)); printf '	at frame %s
+' $frame; done
+    printf '[31mpanicÿ: no such table
+'; exit 1";
+
+pub(crate) async fn play(node: &RealNode, images: &Images<'_>, home: &str) -> Result<()> {
+    let (updated, committed) = tokio::try_join!(update(node, images), commit(node, images))?;
+    let failures = [(updated, "v1.1.0"), (committed, "sha-72c1fa8")];
+    for (namespace, version) in &failures {
+        shows_the_trace(node, namespace, version).await?;
+    }
+
+    for words in [["rollout", "restart"], ["rollout", "status"]] {
+        let kubectl = node.cluster.tool(Binary::Kubectl)?.args(words);
+        kubectl.args(["deployment/belay", "--namespace", home]).ok().await?;
+    }
+    for (namespace, version) in &failures {
+        shows_the_trace(node, namespace, version).await?;
+    }
+    Ok(())
+}
+
+/// Belay deploys a release and rolls it back. Returns the namespace.
+async fn update(node: &RealNode, images: &Images<'_>) -> Result<String> {
+    let app = App::install(node, images, NAME, |_| {}).await?;
+    app.kubectl(&["annotate", "deployment/web", "belay.dev/bake=5m"], "").await?;
+    images.with_script(&app::repository(NAME), "1.1.0", CRASH).await?;
+    node.github.publish(&app::repository(NAME), NewRelease::new("v1.1.0"))?;
+
+    app.ready("RolledBack").await?;
+    Ok(app.namespace)
+}
+
+/// The CI job deploys a commit with Helm, and undoes it. Returns the namespace.
+async fn commit(node: &RealNode, images: &Images<'_>) -> Result<String> {
+    let namespace = node.cluster.namespace("job").await?;
+    let job = Job::prepare(node, &namespace)?;
+    images.with_script("acme/job", "sha-d41f7b2", &format!(": > /tmp/ready; {SERVE}")).await?;
+    images.with_script("acme/job", "sha-72c1fa8", CRASH).await?;
+
+    let deployed = job.run("sha-d41f7b2").await?;
+    ensure!(deployed.status.success(), "{deployed:?}");
+    let failed = job.run("sha-72c1fa8").await?;
+    ensure!(failed.status.code() == Some(3), "{failed:?}");
+    Ok(namespace)
+}
+
+/// The last step of the guide's job for commits, with a chart of one Deployment.
+struct Job<'n> {
+    node: &'n RealNode,
+    namespace: &'n str,
+    checkout: tempfile::TempDir,
+    script: String,
+}
+
+impl<'n> Job<'n> {
+    fn prepare(node: &'n RealNode, namespace: &'n str) -> Result<Self> {
+        let workflow = fs::read_to_string(top("docs/examples/ci/github-commits.yaml"))?;
+        let workflow: Value = serde_yaml::from_str(&workflow)?;
+        let steps = workflow["jobs"]["deploy"]["steps"].as_array().context("no steps")?;
+        let script = steps.last().and_then(|step| step["run"].as_str()).context("no script")?;
+
+        let container = json!({
+            "name": "app",
+            "image": format!("{REGISTRY}/acme/job:{{{{ .Values.image.tag }}}}"),
+            "readinessProbe": { "exec": { "command": ["/bin/sh", "-c", "test -e /tmp/ready"] } },
+            "volumeMounts": [{ "name": "tmp", "mountPath": "/tmp" }],
+        });
+        let settings = json!({
+            "belay.dev/repo": format!("oci://{REGISTRY}/acme/job"),
+            "belay.dev/mode": "manual",
+            "belay.dev/fail-fast": "true",
+            "belay.dev/bake": "5s",
+        });
+        let deployment = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": { "name": "web", "annotations": settings },
+            "spec": {
+                "selector": { "matchLabels": { "app": "web" } },
+                "template": {
+                    "metadata": { "labels": { "app": "web" } },
+                    "spec": { "containers": [container], "volumes": [{ "name": "tmp" }] },
+                },
+            },
+        });
+
+        let checkout = tempfile::tempdir()?;
+        let file = |name: &str| checkout.path().join(name);
+        fs::create_dir_all(file("chart/templates"))?;
+        fs::write(file("chart/Chart.yaml"), "apiVersion: v2\nname: web\nversion: 1.0.0\n")?;
+        fs::write(file("chart/templates/web.yaml"), serde_yaml::to_string(&deployment)?)?;
+        fs::write(file("values.yaml"), "{}")?;
+        symlink(node.cluster.components().binary(Binary::Helm4)?, file("helm"))?;
+        symlink(node.cluster.components().binary(Binary::Kubectl)?, file("kubectl"))?;
+        symlink(beside_test("kubectl-release")?, file("kubectl-release"))?;
+        symlink(helms::belay()?, file("belay"))?;
+        Ok(Self { node, namespace, checkout, script: script.to_owned() })
+    }
+
+    async fn run(&self, tag: &str) -> Result<Output> {
+        let checkout = self.checkout.path();
+        let mut shell = Command::new("bash");
+        shell.env_clear().current_dir(checkout).args(["-ec", &self.script]);
+        shell.envs([("RELEASE", "web"), ("WORKLOADS", "web"), ("NAMESPACE", self.namespace)]);
+        shell.env("TAG", tag).env("HOME", checkout);
+        shell.env("PATH", format!("{}:/usr/bin:/bin", checkout.display()));
+        shell.env("HELM_PLUGINS", helms::plugins(&self.node.cluster).await?);
+        Ok(shell.env("KUBECONFIG", self.node.cluster.admin_kubeconfig()).output().await?)
+    }
+}
+
+/// Waits until the pods of the failed version are gone, and `why` shows the end of their log.
+async fn shows_the_trace(node: &RealNode, namespace: &str, version: &str) -> Result<()> {
+    let frames = (32..=80).map(|frame| format!("    at frame {frame}"));
+    let expected: Vec<_> =
+        frames.chain(["^[[31mpanic\u{fffd}: no such table".to_owned()]).collect();
+
+    let look = || async {
+        let kubectl = node.cluster.tool(Binary::Kubectl)?.args(["get", "pods", "-n", namespace]);
+        let images = kubectl.arg("--output=jsonpath={..spec..image}").ok().await?;
+        ensure!(!images.contains(version.trim_start_matches('v')), "pods are left: {images}");
+
+        let (_, shown) = app::plugin(node, namespace, "why").await?;
+        let lines = shown.lines().filter_map(|line| line.strip_prefix("  | "));
+        ensure!(
+            shown.contains(&format!("The log of {version} ")) && lines.eq(&expected),
+            "{shown}"
+        );
+        Ok(())
+    };
+    Ok(wait::until(&format!("`why` to show the log of {version}"), TIMEOUT, look).await?)
+}
