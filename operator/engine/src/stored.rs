@@ -56,7 +56,7 @@ pub fn updated_with(group: &str) -> String {
 /// time.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
-/// Part of the message about a failed rollback, if a Helm upgrade is the suspect. Only the advice
+/// Part of the message about failing pods, if a Helm upgrade is the suspect. Only the advice
 /// depends on it.
 pub const HELM_CHANGED_TEMPLATE: &str = "Helm has changed the pod template since";
 

@@ -16,8 +16,8 @@ use crate::{
 
 /// This does not advise `helm rollback`, which may also restore a much older image.
 const UNDO_VALUES: NextStep = NextStep::Advice(
-    "undo what that upgrade changed in the values or the chart, and upgrade again; a further \
-     rollback would change only the image",
+    "undo what that upgrade changed in the values or the chart, and upgrade again; a rollback \
+     would change only the image",
 );
 
 /// Why the last run of a Release failed. Returns `None` if it did not.
@@ -59,7 +59,7 @@ pub fn remedy(failed: &Release) -> Option<NextStep> {
     steps.iter().copied().find(|step| !step.is_command())
 }
 
-/// What to do if the message about a failed rollback names a Helm upgrade as the suspect.
+/// What to do if the message about a failure names a Helm upgrade as the suspect.
 pub fn advice_against_upgrade(message: &str) -> Option<NextStep> {
     message.contains(HELM_CHANGED_TEMPLATE).then_some(UNDO_VALUES)
 }

@@ -89,8 +89,9 @@ impl Adviser<'_> {
     /// of the advice to publish one.
     pub fn make_safe(&self, mut next: Vec<Suggestion>) -> Steps {
         // No other version helps against bad values.
-        let stalled = find(&self.status.conditions, "Stalled");
-        if let Some(advice) = stalled.and_then(|stalled| advice_against_upgrade(&stalled.message)) {
+        let conditions = &self.status.conditions;
+        let problem = find(conditions, "Stalled").or_else(|| find(conditions, "Ready"));
+        if let Some(advice) = problem.and_then(|problem| advice_against_upgrade(&problem.message)) {
             let steps = [advice, NextStep::History].map(Suggestion::from);
             return Steps { next: self.placeholders.show_all(steps), retry: None };
         }

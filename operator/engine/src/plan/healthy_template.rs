@@ -1,4 +1,4 @@
-//! Names a Helm upgrade as the suspect if a version that has worked fails after a rollback.
+//! Names a Helm upgrade as the suspect if a version that has worked fails with its pod template.
 //!
 //! A rollback changes only the image. After bad values every version fails, and each further
 //! rollback would only block a good one. So Belay remembers the pod template with which each
@@ -17,7 +17,7 @@ use super::{
 use crate::{
     healthy_template::HealthyTemplate,
     history::{is_proven, tag},
-    judge::RolloutState,
+    judge::{RolloutState, pods::earlier_template_serves},
     stored::HELM_CHANGED_TEMPLATE,
     time,
 };
@@ -92,6 +92,16 @@ pub(super) fn suspect(target: &Target<'_>, release: &Release) -> Option<String> 
 pub(super) fn add_suspect(target: &Target<'_>, release: &Release, message: &mut String) {
     if let Some(suspect) = suspect(target, release) {
         *message = format!("{}; {suspect}", limits::clip(message, MAX_FAILURE));
+    }
+}
+
+/// Adds the suspect to a message about the active Release's failing pods, if its pods from before
+/// the upgrade still serve. Otherwise the upgrade may have been an attempt to mend the failure.
+pub(super) fn add_suspect_if_old_pods_serve(target: &Target<'_>, message: &mut String) {
+    if let Some(active) = target.active
+        && earlier_template_serves(target.last_seen_pods())
+    {
+        add_suspect(target, active, message);
     }
 }
 

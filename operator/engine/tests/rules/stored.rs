@@ -17,11 +17,15 @@ use belay_engine::{
     history::Cause,
     hold::HoldRecord,
     hold_log::LoggedHold,
+    failure_log::{FailureLog, FailureState},
+    healthy_template::HealthyTemplate,
     judge::Comparison,
     migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
+    plan::Step,
     selection::{Pin, Versions},
 };
+use belay_workload::UpgradeMark;
 use rstest::rstest;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -174,6 +178,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::deploy(sample!("5fa56b3"))]
 #[case::chosen(sample!("2aa558d"))]
 #[case::previews(sample!("abb7678"))]
+#[case::failure_log(sample!("e93a141"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -193,6 +198,9 @@ fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
                 AnnotationKey::Comparison => through::<Comparison>,
                 AnnotationKey::Deploy => through::<DeployRequest>,
                 AnnotationKey::Digests => through::<Digests>,
+                AnnotationKey::FailureLog => through::<FailureLog>,
+                AnnotationKey::HealthyTemplate => through::<HealthyTemplate>,
+                AnnotationKey::HelmUpgrade => through::<UpgradeMark>,
                 AnnotationKey::HeldBy => through::<HoldRecord>,
                 AnnotationKey::HoldLog => through::<Vec<LoggedHold>>,
                 AnnotationKey::Migration => through::<MigrationRecord>,
@@ -268,6 +276,32 @@ fn after_an_upgrade_only_the_next_tag_is_deployed(#[case] name: &str, #[case] ne
     case.list_for(HOUR);
 
     assert_eq!(case.live(), image);
+}
+
+#[test]
+fn a_kept_log_still_explains_its_rollback() {
+    let sample = sample!("e93a141");
+    let target: ReleaseTarget = sample.get("ReleaseTarget", "checkout");
+    let releases: Vec<Release> = sample.all("Release");
+
+    let annotations = target.metadata.annotations.unwrap();
+    let log = FailureLog::parse(&annotations["belay.dev/failure-log"]).unwrap();
+
+    assert_eq!(log.lines()[1], r#"panic: column "discount_code" does not exist"#);
+    let state = log.record.subject.state(&releases.iter().collect::<Vec<_>>());
+    assert_eq!(state, Some(FailureState::Undone));
+}
+
+/// If the hash were computed in another way, each failed rollback would blame a Helm upgrade.
+#[test]
+fn a_stored_hash_still_matches_its_pod_template() {
+    let mut case = sample!("e93a141").case("checkout");
+    let is_template =
+        |step: &Step| matches!(step, Step::Annotate { key: AnnotationKey::HealthyTemplate, .. });
+    assert!(!case.settle(DAY).iter().any(is_template));
+
+    case.workload().template_hash = Some("another".to_owned());
+    assert!(case.settle(DAY).iter().any(is_template));
 }
 
 #[test]

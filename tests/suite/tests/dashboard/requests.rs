@@ -211,7 +211,7 @@ async fn the_log_of_a_failed_version_stays_text_on_the_page_and_in_the_terminal(
 
     let served = Served::start(&bed, &[PATIENT]).await?;
     let html = served.html(&format!("?target={}/web", bed.namespace)).await?;
-    has(&html, &["&#60;/pre&#62;&#60;script&#62;", escaped])?;
+    has(&html, &["x<br>&#60;/pre&#62;&#60;script&#62;", escaped])?;
 
     let why = plugin(&bed, &bed.world.cluster.admin_kubeconfig(), &["why", "web", PATIENT])?;
     let printed = String::from_utf8(Command::from(why).output().await?.stdout)?;

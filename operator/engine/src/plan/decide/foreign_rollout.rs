@@ -10,6 +10,7 @@ use crate::{
     judge::RolloutState,
     plan::{
         findings::{Findings, Progress, Stall},
+        healthy_template::add_suspect_if_old_pods_serve,
         rollout::Rollout,
         target_view::Target,
     },
@@ -60,10 +61,11 @@ fn report(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Op
         return target.failing_pod().is_none().then_some(FOREIGN_ROLLOUT);
     }
 
-    let message = format!(
+    let mut message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
         target.settings.deadline
     );
+    add_suspect_if_old_pods_serve(target, &mut message);
     findings.stall(Stall::ForeignRolloutStuck, message);
     None
 }

@@ -25,6 +25,7 @@ use crate::{
     plan::{
         StageOutcome,
         findings::{Conclusions, Progress},
+        healthy_template::add_suspect_if_old_pods_serve,
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
@@ -181,7 +182,8 @@ pub(super) fn assess_health(
         && let PodHealth::Failing(cause) = &rollout.pod_health
         && !is_replacing_pods
     {
-        let message = format!("{} was healthy, but {cause}", tag(active));
+        let mut message = format!("{} was healthy, but {cause}", tag(active));
+        add_suspect_if_old_pods_serve(target, &mut message);
         ReadyCondition::new(False, TargetReadyReason::Failed, message)
     } else if let Some(held) = &held {
         ReadyCondition::new(Unknown, TargetReadyReason::Held, &held.message)
