@@ -4,7 +4,8 @@
 //! There is one random test, so that all features meet. `rules` and `promises` are checked at every
 //! step. At the end the random actions stop and the model must come to rest. Then the causes of
 //! stalls are removed, and one more release must reach every workload. Last, people deploy tags
-//! such as tickets and previews, and the next patch release must still arrive.
+//! such as tickets and previews, and the next patch release must still arrive. Its versions have
+//! three numbers, and `numbering` draws the other kinds.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
 //! the number of sequences (4 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
@@ -28,6 +29,7 @@ mod jobs;
 mod keda;
 mod kubelet;
 mod namespace;
+mod numbering;
 mod odd_tags;
 mod operator;
 mod pauses;

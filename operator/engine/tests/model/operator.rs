@@ -43,6 +43,8 @@ impl World {
         self.show_claims();
         if self.fixed_tag.is_some() {
             self.show_source();
+        } else if self.follows_registry() {
+            self.update_shortlist();
         }
 
         let now = at(self.now);

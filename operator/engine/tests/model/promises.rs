@@ -22,7 +22,7 @@ use crate::{
     deploy::PersonsChoice,
     namespace::Namespace,
     random::{LAST_VERSION, ODD_TAGS},
-    rules::{block, last, tag, verdict, version_in_tag},
+    rules::{block, last, tag, verdict},
     world::{US, World, at, image, number_of},
 };
 
@@ -144,7 +144,7 @@ impl World {
 
     /// Whether its own blocks refuse a version.
     pub(crate) fn blocks(&self, version: &str) -> bool {
-        self.is_refused(&self.tag_of(version), version_in_tag(version).as_ref())
+        self.is_refused(&self.tag_of(version))
     }
 }
 

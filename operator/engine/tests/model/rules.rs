@@ -11,24 +11,26 @@ use belay_engine::{
     block::Block,
     history::{is_group_rollback, was_crashing},
     plan::{ApplyReason, Intent, Plan, Step},
-    version::{Rank, TagPattern, Version, VersionId},
     workload::WorkloadKind,
 };
 
 use crate::{
     digests::version_in,
     promises::number,
-    random::ODD_TAGS,
     world::{Person, REPOSITORY, World, origin},
 };
 
-fn version_of(image: &str) -> Option<Version> {
-    version_in_tag(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
+fn version_of(image: &str) -> Option<String> {
+    let tag = origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?.to_owned();
+    numbers(&tag).map(|_| tag)
 }
 
-/// The model's versions have three numbers, and its tickets, dates and commits have no dots.
-pub(crate) fn version_in_tag(tag: &str) -> Option<Version> {
-    Version::parse(tag).filter(|_| tag.contains('.'))
+/// The numbers of a release such as `v1.2` or `1.6.0-r4`. The model reads them itself, so that it
+/// does not share a mistake with the operator. Tickets, dates and commits have no dots.
+fn numbers(tag: &str) -> Option<Vec<u64>> {
+    let dotted = tag.trim_start_matches('v').replace("-r", ".");
+    let numbers = dotted.split('.').map(|number| number.parse().ok());
+    if tag.contains('.') { numbers.collect() } else { None }
 }
 
 pub(crate) fn last(release: &Release) -> Option<&Activation> {
@@ -155,11 +157,11 @@ impl World {
         let is_lower = |container: &crate::deployment::Container| {
             let live = version_of(&container.image);
             // A downgrade is allowed if it is the only way to leave a refused version.
-            live.as_ref().zip(version_of(image)).is_some_and(|(live, new)| {
+            live.zip(version_of(image)).is_some_and(|(live, new)| {
                 // A version that ran before it was published is named after its image's tag.
-                let names = [self.tag_of(&live.to_string()), live.to_string()];
-                live.has_higher_numbers_than(&new)
-                    && !names.iter().any(|name| self.is_refused(name, Some(live)))
+                numbers(&live) > numbers(&new)
+                    && !self.is_refused(&self.tag_of(&live))
+                    && !self.is_refused(&live)
             })
         };
         if self.fixed_tag.is_none() && deployment.containers.iter().all(is_lower) {
@@ -208,21 +210,35 @@ impl World {
             .map_or(i64::MIN / 2, belay_engine::Timestamp::as_second)
     }
 
-    pub(crate) fn is_refused(&self, tag: &str, version: Option<&Version>) -> bool {
-        let pattern = TagPattern::default();
-        let published = self
-            .github
-            .iter()
-            .find(|release| release.tag == tag)
-            .and_then(|release| release.published);
-        let digest = VersionId::from(tag).is_digest().then(|| tag.to_owned());
-        let rank = Rank { version: version.cloned(), published, digest };
+    pub(crate) fn is_refused(&self, tag: &str) -> bool {
         self.releases().filter_map(block).any(|block| {
-            let is_odd = ODD_TAGS.contains(&tag) || version.is_none();
-            let covers =
-                if is_odd { block.from.tag == tag } else { block.covers(tag, &rank, &pattern) };
-            covers && block.until.is_none_or(|until| until.as_second() > self.now)
+            let is_own = block.from.tag.trim_start_matches('v') == tag.trim_start_matches('v');
+            (is_own || self.was_passed_by(&block, tag))
+                && block.except.iter().all(|allowed| *allowed != tag)
+                && block.until.is_none_or(|until| until.as_second() > self.now)
         })
+    }
+
+    /// Whether a release lies between the two ends of a block, and is no fix that came afterwards.
+    fn was_passed_by(&self, block: &Block, tag: &str) -> bool {
+        let Some(version) = numbers(tag) else { return false };
+        let Some(to) = &block.to else { return false };
+        let Some(upper) = numbers(&block.up_to.as_ref().unwrap_or(&block.from).tag) else {
+            return false;
+        };
+
+        let listed = self.github.iter().find(|release| release.tag == tag);
+        let is_published_later = listed
+            .and_then(|release| release.published.zip(block.abandoned_at))
+            .is_some_and(|(published, abandoned)| published > abandoned);
+        let last_patch = block.last_patch.as_deref().and_then(numbers);
+        let is_later_patch =
+            last_patch.is_some_and(|last| last[..2] == version[..2] && last < version);
+
+        // Only the tag `main`, which a person has set, is below every release.
+        let is_above_start =
+            to.tag == "main" || numbers(&to.tag).is_some_and(|lower| lower < version);
+        is_above_start && version <= upper && !is_published_later && !is_later_patch
     }
 
     /// An update must not return to a Release that was abandoned, unless `allow` names it.
@@ -240,13 +256,11 @@ impl World {
             return Ok(());
         }
 
-        let pattern = TagPattern::default();
-        let version = pattern.version_of(tag).and_then(version_in_tag);
         // Its group or a person may have taken it into the range of an earlier block.
         let is_restored = intent.reason == ApplyReason::Restore
             && verdict(last(release)) == Some(Verdict::Healthy)
             && block(release).is_none();
-        if self.is_refused(tag, version.as_ref()) && !is_restored {
+        if self.is_refused(tag) && !is_restored {
             return Err(format!("a blocked Release: {intent:?}"));
         }
 

@@ -15,7 +15,7 @@ use belay_engine::{
         Automation, Fact, FieldOwner, Limitations, Neighbours, Observed, RefusalCause,
         SourceAnswer, TargetRecord,
     },
-    selection::{ListedVersion, Pin, Versions},
+    selection::{ListedVersion, Pin, Shortlist, SourceQuery, TagFilter, Versions},
     settings::{Settings, Timings},
 };
 
@@ -104,6 +104,8 @@ pub(crate) struct World {
     /// The workload's version that the watch delivered last.
     shown: u64,
     pub(crate) github: Vec<ListedVersion>,
+    /// The filter with which the registry's tags were last listed.
+    filter: Option<TagFilter>,
     pub(crate) registry: BTreeSet<String>,
     /// The digest that the fixed tag points to, if the workload follows one.
     pub(crate) fixed_tag: Option<Pin>,
@@ -210,6 +212,7 @@ impl World {
             observed,
             shown: 0,
             github: Vec::new(),
+            filter: None,
             registry: BTreeSet::new(),
             fixed_tag: None,
             latest: None,
@@ -333,6 +336,20 @@ impl World {
             .is_some_and(|repo| repo.starts_with("oci://"))
     }
 
+    /// Lists the registry's tags again if the operator needs others than before.
+    pub(crate) fn update_shortlist(&mut self) {
+        let Some(Some(workload)) = self.observed.workload.value() else { return };
+        let now = at(self.now);
+        let query =
+            SourceQuery::for_workload(workload, self.releases(), &self.settings, |_| None, now);
+        if let Some(SourceQuery::Tags(query)) = query
+            && self.filter.as_ref() != Some(&query.filter)
+        {
+            self.filter = Some(query.filter);
+            self.show_source();
+        }
+    }
+
     /// Updates the observed releases from the source.
     pub(crate) fn show_source(&mut self) {
         let read = at(self.now);
@@ -350,8 +367,10 @@ impl World {
             return self.show_digest(pin);
         }
         if self.follows_registry() {
-            let tags = Versions { items: self.github.clone(), ..Versions::default() };
-            self.observed.source = Fact::known(SourceAnswer::from_tags(tags), read);
+            let filter = self.filter.clone().unwrap_or_default();
+            let mut shortlist = Shortlist::new(&filter);
+            self.github.iter().for_each(|listed| shortlist.add(&listed.tag));
+            self.observed.source = Fact::known(SourceAnswer::from_tags(shortlist.finish()), read);
             return;
         }
 
