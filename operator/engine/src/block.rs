@@ -13,8 +13,9 @@ use crate::{
     annotations::annotation,
     history::{activations, end_time, is_same_tag, last_activation, tag},
     migration::MigrationRecord,
+    order::Order,
     selection::Versions,
-    version::{Rank, TagPattern, VersionId},
+    version::{Rank, TagKind, TagPattern, VersionId},
 };
 
 /// Size limit of the annotation.
@@ -89,20 +90,20 @@ pub struct Allowed {
 pub struct InvalidBlock(#[source] Option<serde_json::Error>);
 
 impl BlockBound {
-    pub fn rank(&self, pattern: &TagPattern) -> Rank {
-        Rank::from_tag(&self.tag, pattern, self.published).without_commit(pattern)
+    pub fn rank(&self, order: &Order) -> Rank {
+        order.rank(&self.tag, self.published)
     }
 }
 
 impl Block {
     /// The value of `last_patch` for a return to `to`; `None` if the versions have dates, or none
     /// of that minor version is listed.
-    pub fn find_last_patch(to: &str, versions: &Versions, pattern: &TagPattern) -> Option<String> {
-        let to = Rank::from_undated_tag(to, pattern).version?;
+    pub fn find_last_patch(to: &str, versions: &Versions, order: &Order) -> Option<String> {
+        let to = order.rank(to, None).version?;
         let undated =
             versions.items.iter().filter(|listed| listed.published.is_none() && !listed.draft);
         let patches = undated.filter_map(|listed| {
-            let version = Rank::from_undated_tag(&listed.tag, pattern).version?;
+            let version = Rank::from_undated_tag(&listed.tag, order.pattern()).version?;
             (version.is_same_minor_as(&to) && !version.is_prerelease())
                 .then_some((version, listed.tag.as_str()))
         });
@@ -197,7 +198,7 @@ impl Block {
     /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix
     /// published after `from` was abandoned. A version that cannot be compared with `from` does not
     /// count as above it.
-    pub fn covers(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
+    pub fn covers(&self, tag: &str, rank: &Rank, order: &Order) -> bool {
         if self.except.iter().any(|healthy| *healthy == tag) {
             return false;
         }
@@ -206,26 +207,31 @@ impl Block {
         }
 
         // Digests and commits have no order, so no version lies between two of them.
-        let upper_end = self.up_to.as_ref().unwrap_or(&self.from).rank(pattern);
-        if rank.digest.is_some() || self.from.tag.is_digest() || upper_end.has_no_order() {
+        let upper_end = self.up_to.as_ref().unwrap_or(&self.from).rank(order);
+        if rank.is_digest() || self.from.tag.is_digest() || upper_end.has_no_order() {
             return false;
         }
         let Some(to) = &self.to else { return false };
-        if tag == to.tag || self.is_hotfix(rank, pattern) {
+        if tag == to.tag || self.is_hotfix(rank, order.pattern()) {
             return false;
         }
 
         // The tests are negated so that a version which cannot be compared with an end stays
         // blocked.
-        let lower_end = to.rank(pattern);
+        let lower_end = to.rank(order);
         !rank.is_above(&upper_end)
             && !rank.is_below(&lower_end)
             && rank.compare(&lower_end) != Some(Ordering::Equal)
     }
 
-    /// Whether a version was published after `from` was abandoned. Without dates, `last_patch`
-    /// shows that.
+    /// Whether a version was published or chosen after `from` was abandoned. Without dates,
+    /// `last_patch` shows that.
     fn is_hotfix(&self, rank: &Rank, pattern: &TagPattern) -> bool {
+        if let TagKind::Choice { time, .. } = rank.kind
+            && self.abandoned_at.is_none_or(|abandoned_at| abandoned_at <= time)
+        {
+            return true;
+        }
         if let Some(abandoned_at) = self.abandoned_at
             && let Some(published) = rank.published
             && published > abandoned_at
@@ -292,9 +298,9 @@ mod tests {
         #[case] expected: bool,
     ) {
         let block = block(mark("v2.0.0", None), Some(mark("v1.9.2", None)));
-        let pattern = TagPattern::default();
-        let rank = mark(tag, published).rank(&pattern);
-        assert_eq!(block.covers(tag, &rank, &pattern), expected);
+        let order = Order::default();
+        let rank = mark(tag, published).rank(&order);
+        assert_eq!(block.covers(tag, &rank, &order), expected);
     }
 
     #[rstest]
@@ -309,17 +315,17 @@ mod tests {
         #[case] expected: bool,
     ) {
         let block = block(mark("b", Some(20)), Some(mark("a", Some(10))));
-        let pattern = TagPattern::default();
-        let rank = mark(tag, Some(published)).rank(&pattern);
-        assert_eq!(block.covers(tag, &rank, &pattern), expected);
+        let order = Order::default();
+        let rank = mark(tag, Some(published)).rank(&order);
+        assert_eq!(block.covers(tag, &rank, &order), expected);
     }
 
     #[test]
     fn a_block_without_a_destination_refuses_only_the_abandoned_version() {
         let block = block(mark("v2.0.0", None), None);
-        let pattern = TagPattern::default();
+        let order = Order::default();
         for (tag, expected) in [("v2.0.0", true), ("v1.9.9", false), ("v2.0.1", false)] {
-            assert_eq!(block.covers(tag, &mark(tag, None).rank(&pattern), &pattern), expected);
+            assert_eq!(block.covers(tag, &mark(tag, None).rank(&order), &order), expected);
         }
     }
 

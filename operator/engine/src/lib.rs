@@ -40,6 +40,6 @@ mod text;
 mod time;
 pub mod workload;
 
-pub use belay_workload::{annotations, image, placement, slim, version};
+pub use belay_workload::{annotations, image, order, placement, slim, version};
 /// The timestamp type that `k8s-openapi` uses.
 pub use jiff::Timestamp;

@@ -9,7 +9,7 @@
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
     chart_tag::ChartTag,
-    kept::{Following, accept_option, is_higher, is_pinned},
+    kept::{Following, accept_option, is_pinned},
     parse_image,
 };
 
@@ -44,7 +44,8 @@ pub fn names_workload(value: &str, kind: &str, name: &str) -> bool {
 #[derive(Debug, Clone, Copy)]
 pub struct Candidate<'a> {
     pub chart: &'a str,
-    pub live: &'a str,
+    /// Whether it is a higher version than the running one.
+    pub is_higher: bool,
     /// Whether this upgrade is known to change the chart's image.
     pub is_changed: bool,
     pub tag: ChartTag,
@@ -61,11 +62,10 @@ enum Sign {
 
 impl Candidate<'_> {
     fn sign(&self) -> Option<Sign> {
-        let is_higher = is_higher(self.chart, self.live);
         match self.tag {
-            _ if !is_higher && !self.is_changed => None,
+            _ if !self.is_higher && !self.is_changed => None,
             ChartTag::Untried => Some(Sign::IsUntried),
-            ChartTag::Healthy if is_higher => Some(Sign::WasRolledBack),
+            ChartTag::Healthy if self.is_higher => Some(Sign::WasRolledBack),
             ChartTag::Healthy => Some(Sign::IsLowered),
             ChartTag::CatchingUp | ChartTag::MayBeCatchingUp => Some(Sign::CatchesUp),
         }
@@ -154,9 +154,11 @@ pub fn decide(
 
 #[cfg(test)]
 mod tests {
+    use belay_workload::order::Order;
     use rstest::rstest;
 
     use super::{ChartTag::*, *};
+    use crate::kept::is_higher;
     use crate::{LiveState, Role, history::ChartChange};
 
     fn of(value: &str) -> AcceptImage {
@@ -209,8 +211,10 @@ mod tests {
         let settings = Settings { accept_image, has_several_images, ..Settings::default() };
 
         let is_changed = change == ChartChange::Yes;
-        let is_meant =
-            |live: &str| Candidate { chart: &chart, live, is_changed, tag: Untried }.is_meant(&[]);
+        let is_meant = |live: &str| {
+            let is_higher = is_higher(&Order::default(), &chart, live);
+            Candidate { chart: &chart, is_higher, is_changed, tag: Untried }.is_meant(&[])
+        };
 
         let hint = decide(&question, &mut verdict, Following::ByImage, is_meant, &settings);
 
@@ -255,7 +259,7 @@ mod tests {
         let images = [0, 1].map(|index| format!("app{index}:{}", tags[index].0));
         let all = [0, 1].map(|index| Candidate {
             chart: images[index].trim_end_matches('+'),
-            live: "app:4.2",
+            is_higher: is_higher(&Order::default(), images[index].trim_end_matches('+'), "app:4.2"),
             is_changed: images[index].ends_with('+'),
             tag: tags[index].1,
         });

@@ -4,10 +4,11 @@
 //! again. The chart's tag has then changed, but nobody wants 1.1.0 back.
 
 use belay_api::{Open, Release, gates::Verdict};
+use belay_workload::order::Order;
 
 use super::{
     parse_image,
-    versions::{compare, is_higher, is_same_version, version_of},
+    versions::{compare, has_version, is_higher, is_same_version},
 };
 
 /// What is known about the chart's tag for a followed container.
@@ -34,6 +35,7 @@ pub struct TagFacts<'a> {
     pub live: &'a str,
     /// The target's Releases. There are none if they were not read.
     pub releases: &'a [Release],
+    pub order: &'a Order,
 }
 
 impl<'a> TagFacts<'a> {
@@ -44,14 +46,14 @@ impl<'a> TagFacts<'a> {
         if !self.was_healthy() {
             return ChartTag::Untried;
         }
-        if self.is_lowered() || is_higher(self.chart, self.live) {
+        if self.is_lowered() || is_higher(self.order, self.chart, self.live) {
             return ChartTag::Healthy;
         }
         if self.releases.is_empty() { ChartTag::MayBeCatchingUp } else { ChartTag::CatchingUp }
     }
 
     fn was_healthy(self) -> bool {
-        let is_behind = is_higher(self.live, self.chart);
+        let is_behind = is_higher(self.order, self.live, self.chart);
         if let Some(release) = self.release_of(self.chart) {
             let mut runs = release.status.iter().flat_map(|status| &status.activations);
             // A workload without pods leaves a version behind without having judged it.
@@ -63,17 +65,20 @@ impl<'a> TagFacts<'a> {
         }
 
         // The operator deletes old Releases, so they prove nothing about a version below them all.
-        let is_covered =
-            self.releases.iter().flat_map(images).any(|image| is_higher(self.chart, image));
+        let is_covered = self
+            .releases
+            .iter()
+            .flat_map(images)
+            .any(|image| is_higher(self.order, self.chart, image));
         let rises = self.earlier.is_some_and(|earlier| {
-            has_same_repository(self.chart, earlier) && is_higher(self.chart, earlier)
+            has_same_repository(self.chart, earlier) && is_higher(self.order, self.chart, earlier)
         });
         !is_covered && rises && is_behind
     }
 
     fn is_lowered(self) -> bool {
         let Some(earlier) = self.earlier else { return false };
-        if let Some(order) = compare(self.chart, earlier) {
+        if let Some(order) = compare(self.order, self.chart, earlier) {
             return order.is_lt();
         }
 
@@ -104,7 +109,7 @@ pub(crate) fn is_same_image(chart: &str, ran: &str) -> bool {
     let digest = |image| Some(parse_image(image)?.digest()?.to_owned());
     let is_same = match digest(chart) {
         Some(in_chart) => Some(in_chart) == digest(ran),
-        None => chart == ran || (is_same_version(chart, ran) && version_of(chart).is_some()),
+        None => chart == ran || (is_same_version(chart, ran) && has_version(chart)),
     };
     is_same && has_same_repository(chart, ran)
 }
@@ -160,7 +165,13 @@ mod tests {
         let releases: &[_] = &runs.split_whitespace().enumerate().map(release).collect::<Vec<_>>();
         let tags: Vec<_> = tags.split(' ').map(image).collect();
 
-        let facts = TagFacts { earlier: Some(&tags[0]), chart: &tags[1], live: &tags[2], releases };
+        let facts = TagFacts {
+            earlier: Some(&tags[0]),
+            chart: &tags[1],
+            live: &tags[2],
+            releases,
+            order: &Order::default(),
+        };
 
         assert_eq!(facts.classify(), expected);
     }

@@ -236,7 +236,8 @@ impl<'a> HookOrJob<'a> {
         }
 
         let is_in_doubt = live != image && !is_unchanged && change != Some(ChartChange::No);
-        let is_behind_chart = is_higher(image, live);
+        let order = to_copy.map(|to_copy| to_copy.order.clone()).unwrap_or_default();
+        let is_behind_chart = is_higher(&order, image, live);
         let mut warning = None;
         if is_in_doubt || is_behind_chart {
             warning = Some(format!(
@@ -267,7 +268,7 @@ impl<'a> HookOrJob<'a> {
 
         // A Job that is named after its version runs once for each version. With the old image, it
         // would count as done for the new one.
-        let may_be_newer = match compare(image, live) {
+        let may_be_newer = match compare(&to_copy.order, image, live) {
             Some(order) => order.is_gt(),
             None => !is_same_version && *change == ChartChange::Yes,
         };

@@ -9,11 +9,11 @@ use std::cmp::Ordering;
 use belay_api::shell::quote;
 use belay_workload::{
     image::{ImageRef, is_writable},
-    version::Version,
+    order::Order,
 };
 
 pub use super::versions::{compare, is_higher, is_same_version};
-pub(crate) use super::versions::{is_pinned, version_of, without_needless_digest};
+pub(crate) use super::versions::{has_version, is_pinned, rank, without_needless_digest};
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
     chart_tag::{ChartTag, has_same_repository, is_same_image},
@@ -39,6 +39,8 @@ pub struct KeptImage {
     /// Whether the chart has changed the image since the deployed revision.
     pub change: ChartChange,
     pub chart_tag: ChartTag,
+    /// The order of its target's versions.
+    pub order: Order,
 }
 
 /// Tells the user how to have the chart's images applied.
@@ -52,7 +54,7 @@ impl KeptImage {
 
     /// Whether the chart names a higher version than the one that is kept.
     pub fn is_behind_chart(&self) -> bool {
-        is_higher(&self.chart, &self.live)
+        is_higher(&self.order, &self.chart, &self.live)
     }
 
     /// Whether this upgrade may ask for a version that has never been healthy here. Only then does
@@ -64,7 +66,7 @@ impl KeptImage {
     /// Whether the workload has run the chart's version, or had left it behind at the last upgrade.
     pub(crate) fn has_passed_chart(&self) -> bool {
         self.chart_tag != ChartTag::Untried
-            || (self.change == ChartChange::No && is_higher(&self.live, &self.chart))
+            || (self.change == ChartChange::No && is_higher(&self.order, &self.live, &self.chart))
     }
 
     /// Returns a message if the chart has changed the image, or names a higher version, and that is
@@ -94,7 +96,7 @@ impl KeptImage {
 
         // A version tag names the same image with or without its digest, but a fixed tag may point
         // to a newer digest by now.
-        if wanted == running || (is_pinned(wanted, running) && version_of(wanted).is_some()) {
+        if wanted == running || (is_pinned(wanted, running) && has_version(wanted)) {
             return None;
         }
         let live = parse_image(running);
@@ -105,7 +107,9 @@ impl KeptImage {
         }
 
         let overridden = match (chart.tag(), live.as_ref().and_then(ImageRef::tag)) {
-            (Some(chart_tag), Some(live_tag)) if compare(wanted, running).is_some() => {
+            (Some(chart_tag), Some(live_tag))
+                if compare(&self.order, wanted, running).is_some() =>
+            {
                 format!("version {chart_tag} is overridden by the live {live_tag}")
             }
             _ => format!("image {wanted} is overridden by the live {running}"),
@@ -117,11 +121,10 @@ impl KeptImage {
 
     /// Whether a tag names the chart's version, however it is spelled.
     fn is_charts_version(&self, tag: &str) -> bool {
-        if tag_of(&self.chart).as_deref() == Some(tag) {
-            return true;
-        }
-        let Some(named) = Version::find(tag) else { return false };
-        version_of(&self.chart).is_some_and(|chart| named.cmp(&chart).is_eq())
+        // An image's tag has `_` for the `+` before build metadata.
+        let tag = tag.replace('+', "_");
+        let order = self.order.rank_of_image(&tag).compare(&rank(&self.order, &self.chart));
+        tag_of(&self.chart) == Some(tag) || order == Some(Ordering::Equal)
     }
 
     /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
@@ -167,7 +170,7 @@ impl KeptImage {
     fn deploy_command(&self, flags: &str) -> Option<String> {
         let tag = tag_of(&self.chart)?;
         // Commits have no order, but one that has run before is older than the running one.
-        let is_lower = is_higher(&self.live, &self.chart)
+        let is_lower = is_higher(&self.order, &self.live, &self.chart)
             || (self.chart_tag != ChartTag::Untried && !self.is_behind_chart());
         if !self.can_deploy || is_lower || tag_of(&self.live).as_ref() == Some(&tag) {
             return None;
@@ -206,9 +209,9 @@ pub fn find_image_to_copy<'k>(
     kept: impl IntoIterator<Item = &'k KeptImage>,
 ) -> Option<&'k KeptImage> {
     let candidates = kept.into_iter().filter(|kept| kept.chart == image);
-    candidates.min_by_key(|kept| {
-        let is_in_other_namespace = kept.namespace != namespace;
-        (is_in_other_namespace, version_of(&kept.live))
+    candidates.min_by(|left, right| {
+        let by_namespace = (left.namespace != namespace).cmp(&(right.namespace != namespace));
+        by_namespace.then(rank(&left.order, &left.live).total_cmp(&rank(&right.order, &right.live)))
     })
 }
 
@@ -278,9 +281,10 @@ pub fn decide_like_rest_of_pod(
     following: Following,
     is_init: bool,
     pod_image: &str,
+    order: &Order,
 ) -> Option<ImageVerdict> {
     let chart = question.chart_image?;
-    let is_ahead = is_higher(chart, pod_image);
+    let is_ahead = is_higher(order, chart, pod_image);
     let gets_pod_image = match following {
         // An init container must not run ahead of its pod, even if Belay does not follow it.
         Following::No => is_init && is_ahead,
@@ -303,13 +307,14 @@ pub fn describe_acceptance(
     question: &ImageQuestion<'_>,
     running: &str,
     migration: Option<&str>,
+    order: &Order,
     settings: &Settings,
 ) -> String {
     let ImageQuestion { kind, namespace, name, .. } = question;
     let chart = question.chart_image.unwrap_or_default().trim();
     let repository = |image| parse_image(image).map(|image| image.repository().clone());
 
-    let consequence = match (compare(chart, running), migration) {
+    let consequence = match (compare(order, chart, running), migration) {
         // The operator brings another repository up to date.
         (Some(Ordering::Less), _) if repository(chart) != repository(running) => String::new(),
         (Some(Ordering::Less), _) => {
@@ -486,7 +491,7 @@ mod tests {
         #[case] right: &str,
         #[case] expected: Option<Ordering>,
     ) {
-        assert_eq!(compare(&image(left), &image(right)), expected);
+        assert_eq!(compare(&Order::default(), &image(left), &image(right)), expected);
     }
 
     #[rstest]

@@ -12,7 +12,7 @@ use belay_api::{
     reasons::ActiveReason,
     release::ReleaseStatus,
 };
-use belay_workload::image::is_writable;
+use belay_workload::{image::is_writable, order::Order};
 
 use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
 
@@ -21,6 +21,7 @@ use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_i
 pub fn decide(
     question: &ImageQuestion<'_>,
     releases: &[Release],
+    order: &Order,
     prefix: &AnnotationPrefix,
 ) -> Option<ImageVerdict> {
     let chart_image = question.chart_image?;
@@ -39,20 +40,20 @@ pub fn decide(
 
     // `asked` is the image as the operator applied it, before admission control could change it.
     let mut images = status.images.iter().map(|image| &image.asked);
-    let image = images.find(|image| is_newer_version(image, chart_image))?;
+    let image = images.find(|image| is_newer_version(image, chart_image, order))?;
 
     let decision = ImageDecision::Preserve { image: image.clone() };
     Some(ImageVerdict::new(question, decision, "it ran before the workload was deleted"))
 }
 
 /// Whether `image` is a higher version of the chart's, in the same repository and variant.
-fn is_newer_version(image: &str, chart_image: &str) -> bool {
+fn is_newer_version(image: &str, chart_image: &str, order: &Order) -> bool {
     let Some(parsed) = parse_image(image) else { return false };
     let Some(chart) = parse_image(chart_image) else { return false };
     parsed.repository() == chart.repository()
-        && !parsed.is_other_variant(&chart)
+        && !parsed.is_other_variant(&chart, order)
         && is_writable(image)
-        && is_higher(image, chart_image)
+        && is_higher(order, image, chart_image)
 }
 
 /// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
@@ -134,7 +135,7 @@ mod tests {
         };
         let releases = [release(last_image, 30, state), release("till:4.1.5", 10, "Healthy")];
 
-        let verdict = decide(&question, &releases, &AnnotationPrefix::default());
+        let verdict = decide(&question, &releases, &Order::default(), &AnnotationPrefix::default());
 
         let image = verdict.as_ref().and_then(|verdict| verdict.decision.image());
         assert_eq!(image, is_started.then_some(last_image));

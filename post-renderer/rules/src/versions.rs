@@ -6,36 +6,28 @@
 
 use std::cmp::Ordering;
 
-use belay_workload::version::Version;
+use belay_workload::{order::Order, version::Rank};
 
 use crate::{parse_image, tag_of};
 
 /// Compares the versions of two images. Returns `None` if they are equal or have no order, as with
 /// commits, branches and digests.
-pub fn compare(left: &str, right: &str) -> Option<Ordering> {
-    let left = version_of(left)?;
-    let right = version_of(right)?;
-    // The product is the name before the version: `cli` in `cli-v3.0.0`.
-    if left.product() != right.product() {
-        return None;
-    }
-
-    match left.cmp(&right) {
-        Ordering::Equal => None,
-        order => Some(order),
-    }
+pub fn compare(order: &Order, left: &str, right: &str) -> Option<Ordering> {
+    rank(order, left).compare(&rank(order, right)).filter(|ordering| ordering.is_ne())
 }
 
 /// Whether `image` is known to have a higher version than `other`.
-pub fn is_higher(image: &str, other: &str) -> bool {
-    compare(image, other) == Some(Ordering::Greater)
+pub fn is_higher(order: &Order, image: &str, other: &str) -> bool {
+    compare(order, image, other) == Some(Ordering::Greater)
 }
 
-/// Parses the version in an image's tag, where `_` stands for the `+` before build metadata.
-pub(crate) fn version_of(image: &str) -> Option<Version> {
-    let tag = tag_of(image)?;
-    let version = Version::parse(&tag.replacen('_', "+", 1)).or_else(|| Version::find(&tag))?;
-    if version.may_be_commit() { None } else { Some(version) }
+pub(crate) fn rank(order: &Order, image: &str) -> Rank {
+    order.rank_of_image(&tag_of(image).unwrap_or_default())
+}
+
+/// Whether an image's own tag has a version, unlike `main`.
+pub(crate) fn has_version(image: &str) -> bool {
+    rank(&Order::default(), image).version.is_some()
 }
 
 /// Whether `live` is the chart's bare tag with a digest.

@@ -3,13 +3,7 @@
 //! The request is on the workloads, so only somebody who may change them can make one. The record
 //! is on the Release, where `kubectl rollout undo` cannot bring an earlier state back.
 
-mod miscount;
-pub(crate) mod numbers;
-mod record;
 mod request;
 
-pub(crate) use self::miscount::correct_miscounts;
-pub use self::{
-    record::{Chosen, OrdinaryRelease, OrdinaryTags},
-    request::{Acceptance, Answer, DeployRequest, Refusal, RefusalKind, TIME_TO_ANSWER},
-};
+pub use self::request::{Acceptance, Answer, DeployRequest, Refusal, RefusalKind, TIME_TO_ANSWER};
+pub use crate::order::{Chosen, OrdinaryRelease, OrdinaryTags};

@@ -9,13 +9,14 @@ use belay_api::{
     conditions::{AVAILABLE, find},
     gates::Verdict,
     reasons::{ActiveReason, HealthyReason, ReleaseReadyReason},
-    release::{Activation, ContainerImage, Revision},
+    release::Activation,
 };
+pub use belay_workload::release::*;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Began, Cause, began};
-pub use crate::version::APPLICATION_REVISION;
+pub use crate::version::{APPLICATION_REVISION, is_same_tag};
 use crate::{text, version::VersionId};
 
 /// The number of hexadecimal digits in a commit's SHA-1. A SHA-256 has more.
@@ -24,27 +25,9 @@ const FULL_COMMIT_LENGTH: usize = 40;
 const SHORT_COMMIT_LENGTH: usize = 7;
 /// The longest text that [`label`] returns.
 const MAX_LABEL_LENGTH: usize = 140;
-/// The type of a revision that was recorded from the running image, because no published release
-/// matched that image.
-pub(crate) const FROM_IMAGE: &str = "container_image";
-
-pub fn name(release: &Release) -> &str {
-    release.metadata.name.as_deref().unwrap_or_default()
-}
 
 pub fn is_same(left: &Release, right: &Release) -> bool {
     name(left) == name(right)
-}
-
-/// The revision `application`, or else the first revision. A revision is one artifact of a Release,
-/// such as an image, a commit or a chart. The operator calls the one that it creates `application`.
-pub fn revision(release: &Release) -> Option<&Revision> {
-    let revisions = &release.config().revisions;
-    revisions.iter().find(|revision| revision.name == APPLICATION_REVISION).or(revisions.first())
-}
-
-pub fn tag(release: &Release) -> &str {
-    revision(release).map(|revision| revision.id.as_str()).unwrap_or_default()
 }
 
 pub fn version(release: &Release) -> VersionId {
@@ -88,40 +71,6 @@ pub fn has_digest_or_label(release: &Release, text: &str) -> bool {
         || labels(release).any(|label| label == text || is_abbreviation_of(label))
 }
 
-pub fn images(release: &Release) -> &[ContainerImage] {
-    release.status.as_ref().map(|status| status.images.as_slice()).unwrap_or_default()
-}
-
-/// The image that Belay asked for in the first followed container.
-pub fn first_image(release: &Release) -> Option<&str> {
-    images(release).first().map(|image| image.asked.as_str())
-}
-
-pub fn activations(release: &Release) -> &[Activation] {
-    release.status.as_ref().map(|status| status.activations.as_slice()).unwrap_or_default()
-}
-
-/// Whether two tags name one version. A person may call an image `4.3.0` that its release calls
-/// `v4.3.0`.
-pub(crate) fn is_same_tag(left: &str, right: &str) -> bool {
-    without_v(left) == without_v(right)
-}
-
-fn without_v(tag: &str) -> &str {
-    let numbers = tag.strip_prefix('v');
-    numbers.filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit())).unwrap_or(tag)
-}
-
-/// Whether the Release's tag is that of its image, and not that of a release on GitHub.
-pub(crate) fn is_named_after_image(release: &Release) -> bool {
-    let revisions = &release.config().revisions;
-    revisions.iter().any(|revision| revision.type_.as_deref() == Some(FROM_IMAGE))
-}
-
-pub fn last_activation(release: &Release) -> Option<&Activation> {
-    activations(release).last()
-}
-
 /// The last activation, unless it has ended.
 pub fn open_activation(release: &Release) -> Option<&Activation> {
     last_activation(release).filter(|last| last.end_time.is_none())
@@ -134,11 +83,6 @@ pub(crate) fn end_time(run: &Activation) -> Option<Timestamp> {
 /// The ordinal that the run after these will get.
 pub(crate) fn next_ordinal(runs: &[Activation]) -> i64 {
     runs.last().map_or(1, |last| last.ordinal.saturating_add(1))
-}
-
-/// The name of the Release that was active before this one's first run.
-pub(crate) fn previous_release(release: &Release) -> Option<&str> {
-    Some(&release.status.as_ref()?.previous_release.as_ref()?.release_ref.name)
 }
 
 /// When the rollout of the last run succeeded. The time is dropped once the run is healthy.

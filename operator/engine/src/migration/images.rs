@@ -11,31 +11,26 @@ use super::MigrationTemplate;
 use crate::{
     annotations::{ContainerName, LiveContainer},
     image::ImageRef,
+    order::Order,
     version::Version,
     workload::listed_containers,
 };
 
 /// What a migration knows about the release that it belongs to.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub struct MigrationTags<'a> {
     /// The images that the group will run, the migrating member's first.
     pub images: &'a [&'a str],
     /// The tags by which the template may still name an earlier version.
     pub earlier: &'a [TagChange],
-    /// The tags that people have chosen, each with the ordinary tag that it counts as.
-    pub chosen: &'a [TagChange],
+    pub order: &'a Order,
 }
 
 impl MigrationTags<'_> {
     /// Whether two images are different variants. The suffix of a chosen tag such as `1.5.0-pr12`
     /// is no variant, so the tag that it counts as decides.
     fn differ_in_variant(self, left: &ImageRef, right: &ImageRef) -> bool {
-        let ordinary = |image: &ImageRef| {
-            let chosen = self.chosen.iter().find(|chosen| image.tag() == Some(&chosen.old));
-            let counted = chosen.map(|chosen| image.repository().with_tag(&chosen.new));
-            counted.and_then(|counted| counted.parse().ok()).unwrap_or_else(|| image.clone())
-        };
-        left.is_other_variant(right) && ordinary(left).is_other_variant(&ordinary(right))
+        left.is_other_variant(right, &Order::default()) && left.is_other_variant(right, self.order)
     }
 }
 

@@ -87,7 +87,7 @@ fn job_images(
     let found = MigrationObjects { template: Some(template), ..MigrationObjects::default() };
     let facts = facts_with_answer(&job_name("web", "", 1), Some("migrate"), found);
     let earlier = [TagChange { old: "1.4".to_owned(), new: "2.0".to_owned() }];
-    let tags = MigrationTags { images, earlier: &earlier, chosen: &[] };
+    let tags = MigrationTags { images, earlier: &earlier, order: &crate::order::Order::default() };
     match with_migration("web", "", &facts, |migration| migration.begin("migrate", 1, tags).next) {
         MigrationStep::Write(JobWrite::Create { images, .. }) => {
             Ok(images.into_iter().map(|container| container.image).collect())

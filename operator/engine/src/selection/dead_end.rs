@@ -15,7 +15,7 @@ use super::{
     running::Mismatch,
     shape::{Difference, Shape},
 };
-use crate::version::{Version, suffix::may_have_commit};
+use crate::version::{TagKind, Version};
 
 impl Gates<'_> {
     /// Says why a target without any update will never get one, if that is so. The mode `observe`
@@ -82,7 +82,7 @@ impl Gates<'_> {
     }
 
     fn describe_missing_version(&self, tag: &str) -> String {
-        if may_have_commit(tag) {
+        if self.running.rank.kind == TagKind::Commit {
             return format!(
                 "the repository has no tag that can follow {tag}, because commits have no order; \
                  with {}: manual, you name each version with kubectl release deploy. Or push a tag \
@@ -184,7 +184,7 @@ impl Gates<'_> {
         // successors of its form.
         let variants = other_forms.iter().filter(|form| form.difference != Difference::Length);
         let versions: BTreeSet<_> = variants.map(|form| form.version.to_semver()).collect();
-        let has_new_number = shape.differs_only_in_numbers_from(&next.shape);
+        let has_new_number = shape.suffix.differs_only_in_numbers_from(&next.shape.suffix);
         if versions.len() > 1 || has_new_number || shape.is_hotfix() {
             Some(Obstacle::NoNextTag(message))
         } else {

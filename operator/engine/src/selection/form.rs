@@ -4,12 +4,11 @@
 //! For example, if `1.6.0-alpine` runs and comes from the release `v1.6.0`, then the release
 //! `v1.7.0` gives the image tag `1.7.0-alpine`. Without this, an update would change the variant.
 
-use super::edition::is_hotfix_word;
 use crate::{
     annotations::TargetSettings,
     version::{
         Placeholder, TagParts, TagPattern, TagTemplate, Version,
-        suffix::{SEPARATORS, is_commit},
+        suffix::{SEPARATORS, is_commit, is_hotfix_word},
     },
 };
 

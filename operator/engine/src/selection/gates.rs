@@ -18,6 +18,7 @@ use super::{
 use crate::{
     annotations::TargetSettings,
     block::Block,
+    order::Order,
     time,
     version::{Rank, TagPattern, Version, suffix},
 };
@@ -233,7 +234,7 @@ impl Gates<'_> {
 
         // The current digest of a fixed tag is always the next version. And with a range, any
         // version is an update from a running tag that has no version.
-        if candidate.rank.digest.is_some()
+        if candidate.rank.is_digest()
             || (self.settings.range.is_some() && running.version.is_none())
         {
             return None;
@@ -390,7 +391,6 @@ impl Gates<'_> {
 
     fn check_blocks(&self, candidate: &Ranked<'_>, selection: &mut Selection) -> Option<String> {
         let tag = &candidate.release.tag;
-        let pattern = &self.settings.tag_pattern;
         let allowed = self.context.allowed;
         if allowed
             .is_some_and(|allow| allow == tag || Some(allow) == candidate.image_tag.as_deref())
@@ -398,11 +398,14 @@ impl Gates<'_> {
             return None;
         }
 
+        let without_choices =
+            Order::new([], self.context.prefix, self.settings.tag_pattern.clone());
+        let order = self.context.order.unwrap_or(&without_choices);
         let covers = |block: &&Block| {
             let image_tag = candidate.image_tag.as_deref();
             let is_same_image = image_tag.is_some_and(|image| block.is_for_image(tag, image));
             block.is_in_effect_at(self.context.now)
-                && (is_same_image || block.covers(tag, &candidate.rank, pattern))
+                && (is_same_image || block.covers(tag, &candidate.rank, order))
         };
         let blocks = self.context.blocks.iter().filter(covers);
         // The candidate is unblocked when the last of its blocks ends. Among blocks that end

@@ -4,7 +4,6 @@ mod above_range;
 mod approval;
 pub mod build_date;
 mod dead_end;
-mod edition;
 mod form;
 mod gates;
 mod image_version;

@@ -37,14 +37,14 @@ impl OtherForm<'_> {
 /// The newest release. Among its tags, this is the one that is most like the running tag.
 pub(super) fn newest<'f, 'a>(forms: &'f [OtherForm<'a>]) -> Option<&'f OtherForm<'a>> {
     forms.iter().min_by_key(|form| {
-        (Reverse(form.numbers()), form.difference, Reverse(form.shape.edition().system_release))
+        (Reverse(form.numbers()), form.difference, Reverse(&form.shape.suffix.system_release))
     })
 }
 
 /// The tag that is most like the running one. Among several, this is the newest.
 pub(super) fn closest<'f, 'a>(forms: &'f [OtherForm<'a>]) -> Option<&'f OtherForm<'a>> {
     forms.iter().min_by_key(|form| {
-        (form.difference, Reverse(form.numbers()), Reverse(form.shape.edition().system_release))
+        (form.difference, Reverse(form.numbers()), Reverse(&form.shape.suffix.system_release))
     })
 }
 
@@ -113,8 +113,8 @@ impl Gates<'_> {
 
     fn keeps_edition(&self, next: &OtherForm<'_>, tags: &[Ranked<'_>]) -> bool {
         let Some(running) = &self.running.shape else { return false };
-        let edition = next.shape.edition();
-        if edition.has_unknown_number() || edition.has_older_base_than(&running.edition()) {
+        let suffix = &next.shape.suffix;
+        if suffix.has_unknown_number() || suffix.has_older_base_than(&running.suffix) {
             return false;
         }
 
@@ -174,7 +174,7 @@ fn with_placeholders(next: &OtherForm<'_>) -> Option<String> {
         return None;
     }
 
-    if next.shape.has_build() {
+    if next.shape.suffix.has_build() {
         let before_build = suffix.trim_end_matches(|last: char| last.is_ascii_digit());
         return Some(format!("{prefix}{{version}}{before_build}{{build}}"));
     }

@@ -11,10 +11,11 @@ use jiff::Timestamp;
 use super::{ListedVersion, RunningImage, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
-    deploy::{Chosen, DeployRequest, correct_miscounts},
+    deploy::DeployRequest,
     group::Group,
     history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
+    order::Order,
     settings::Settings,
     version::{
         TagParts, TagTemplate, Version, possible_tags,
@@ -177,14 +178,11 @@ impl SourceQuery {
                 }
                 Self::Releases(ReleaseQuery { repo: repo.clone(), wanted })
             }
-            Source::Registry(repository) => {
-                let tag = followed_tag(releases, live_image, settings, &target).unwrap_or_default();
-                Self::Tags(TagQuery {
-                    repository: repository.clone(),
-                    filter: TagFilter::new(&target, &tag),
-                    fixed_tag: None,
-                })
-            }
+            Source::Registry(repository) => Self::Tags(TagQuery {
+                repository: repository.clone(),
+                filter: tag_filter(releases, live_image, settings, &target),
+                fixed_tag: None,
+            }),
             Source::FixedTag(repository, tag) => Self::Tags(TagQuery {
                 repository: repository.clone(),
                 filter: TagFilter::default(),
@@ -246,15 +244,16 @@ fn unexplained_tag(running: RunningImage<'_>) -> Option<&str> {
     if running.release_tag.is_none() { running.image_tag } else { None }
 }
 
-/// The tag that later ones must resemble. It is that of `live_image` as Belay wrote it, because
-/// admission may have replaced the tag with a digest, or the tag that a chosen version counts as.
-fn followed_tag<'r>(
+/// Selects the tags that resemble that of `live_image` as Belay wrote it, because admission may have
+/// replaced the tag with a digest. For a chosen tag, they resemble the one that it counts as.
+fn tag_filter<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     live_image: &str,
     settings: &Settings,
     target: &TargetSettings,
-) -> Option<String> {
-    let applied = releases.into_iter().filter_map(|release| {
+) -> TagFilter {
+    let releases: Vec<_> = releases.into_iter().collect();
+    let applied = releases.iter().filter_map(|release| {
         let is_live =
             |image: &&ContainerImage| image.stored.as_ref().unwrap_or(&image.asked) == live_image;
         Some((release, images(release).iter().find(is_live)?.asked.as_str()))
@@ -264,17 +263,14 @@ fn followed_tag<'r>(
         (last_activation(release).map(|last| last.start_time.0), *image)
     });
 
-    if let Some((release, _)) = last
-        && let Some(chosen) = Chosen::from_release(release, &settings.prefix)
-    {
-        let mut choices = [(release, chosen)];
-        correct_miscounts(&mut choices, &target.tag_pattern);
-        if let [(_, Chosen { counts_as: Some(tags), .. })] = choices {
-            return Some(tags.image_tag);
-        }
-    }
-    let image = last.map_or(live_image, |(_, image)| image);
-    Some(image.parse::<ImageRef>().ok()?.tag()?.to_owned())
+    let image = last.map_or(live_image, |(_, image)| image).parse::<ImageRef>().ok();
+
+    let name = last.map(|(release, _)| &release.config().target_name);
+    let own =
+        releases.iter().copied().filter(|release| Some(&release.config().target_name) == name);
+    let order = Order::new(own, &settings.prefix, target.tag_pattern.clone());
+    let tag = order.ordinary_image_tag(image.as_ref().and_then(ImageRef::tag).unwrap_or_default());
+    TagFilter::new(target, tag).with_shorter(order.shorter_tag(tag), target)
 }
 
 /// The release tags that a target's Releases record.

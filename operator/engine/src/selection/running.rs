@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
+    order::OrdinaryTags,
     version::{Rank, TagParts, TagPattern, Version, suffix},
 };
 
@@ -26,6 +27,12 @@ pub struct RunningImage<'a> {
     pub release_tag: Option<&'a str>,
     /// The image's tag, as it was before admission changed it.
     pub image_tag: Option<&'a str>,
+}
+
+impl<'a> From<&'a OrdinaryTags> for RunningImage<'a> {
+    fn from(tags: &'a OrdinaryTags) -> Self {
+        Self { release_tag: tags.release_tag.as_deref(), image_tag: Some(&tags.image_tag) }
+    }
 }
 
 /// The running version, which candidates are compared with.
@@ -85,7 +92,7 @@ impl RunningVersion {
                 Shape::required_after(image_tag, pattern, settings.tag_template.as_ref());
             let form = TagForm::for_registry(image_tag, version.as_ref(), settings);
             let tag = running.image_tag.map(Into::into);
-            let rank = Rank { version, ..Rank::default() };
+            let rank = Rank::new(image_tag, version, None);
             return Self { tag, rank, is_marked_prerelease: false, form, shape: Some(shape) };
         }
 
@@ -123,12 +130,15 @@ impl RunningVersion {
             Err(ambiguity) => TagForm::ambiguous(ambiguity),
         };
         let version = version_text.as_deref().and_then(Version::find);
-        let rank = Rank {
-            version,
-            published: release.and_then(|release| release.published),
-            digest: None,
-        };
+        let published = release.and_then(|release| release.published);
+        let rank = Rank::new(tag.unwrap_or(image_tag), version, published);
         Self { tag: tag.map(ToOwned::to_owned), rank, is_marked_prerelease, form, shape: None }
+    }
+
+    /// See [`Shape::with_shorter`].
+    pub(crate) fn with_shorter(mut self, tag: Option<&str>, settings: &TargetSettings) -> Self {
+        self.shape = self.shape.map(|shape| shape.with_shorter(tag, settings));
+        self
     }
 
     /// Whether a release is of the kind that can follow the running one, whatever its number.
@@ -147,6 +157,7 @@ impl RunningVersion {
 
         if let Some(required) = &self.shape {
             return match Shape::parse(&release.tag, pattern) {
+                Some((shape, _)) if required.is_shortened_to(&shape) => None,
                 Some((shape, _)) => required.difference(&shape).map(Mismatch::Shape),
                 None => Some(Mismatch::Shape(Difference::Unrelated)),
             };

@@ -17,7 +17,8 @@ use super::{
     scope::Scope,
 };
 use crate::{
-    annotations::TargetSettings, approval::ApprovalState, block::Block, text, version::Version,
+    annotations::TargetSettings, approval::ApprovalState, block::Block, order::Order, text,
+    version::Version,
 };
 
 /// How many tags one note names.
@@ -34,6 +35,10 @@ pub struct SelectionContext<'a> {
     pub running: RunningImage<'a>,
     /// Set if `running` only has the tags that a person's choice counts as.
     pub chosen: Option<ChosenTag<'a>>,
+    /// Tags of this form can follow the running one too. See [`Order::shorter_tag`].
+    pub shorter_tag: Option<&'a str>,
+    /// Places the ends of the blocks. It is needed if a person has chosen one of them.
+    pub order: Option<&'a Order>,
     /// The target's blocks, including expired ones.
     pub blocks: &'a [Block],
     /// The tag that `allow` unblocks, unless the annotation has been used already.
@@ -62,6 +67,8 @@ impl<'a> SelectionContext<'a> {
             releases,
             running,
             chosen: None,
+            shorter_tag: None,
+            order: None,
             prefix,
             blocks: &[],
             allowed: None,
@@ -101,7 +108,8 @@ pub struct MissingImage {
 /// pass.
 pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Selection {
     let releases = context.releases;
-    let running = RunningVersion::identify(context.running, releases, settings);
+    let running = RunningVersion::identify(context.running, releases, settings)
+        .with_shorter(context.shorter_tag, settings);
     let scope = Scope::choose(settings, &running, releases, context.now);
     let gates =
         Gates { settings, context, running: &running, scope, window_opening: OnceCell::new() };

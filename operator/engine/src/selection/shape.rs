@@ -3,33 +3,15 @@
 
 use super::{
     Versions,
-    edition::{Edition, is_hotfix_word, is_word},
     image_version::{ImageVersion, KnownSuffixes},
 };
-use crate::version::{
-    NumberKind, Numbering, TagParts, TagPattern, TagTemplate, Version, suffix::SEPARATORS,
+use crate::{
+    annotations::TargetSettings,
+    version::{
+        NumberKind, Numbering, SuffixForm, TagParts, TagPattern, TagTemplate, Version,
+        suffix::{SEPARATORS, is_hotfix_word},
+    },
 };
-
-/// Words that mark the build of a branch, of a pull request or of a day.
-const NIGHTLY_WORDS: &[&str] = &[
-    "nightly",
-    "daily",
-    "edge",
-    "canary",
-    "next",
-    "unstable",
-    "experimental",
-    "test",
-    "dev",
-    "develop",
-    "main",
-    "master",
-    "pr",
-];
-/// Words after which a pipeline puts the number of its run.
-const RUN_WORDS: &[&str] = &["build", "b", "ci", "run"];
-/// No platform has a version of this many digits, so such a number counts a pipeline's runs.
-const RUN_DIGITS: usize = 5;
 
 /// The parts of a tag that stay the same from one version to the next. In `v1.6.0-debian-12-r4`,
 /// that is everything except `1.6.0` and `4`.
@@ -43,8 +25,9 @@ pub(super) struct Shape {
     number_count: Option<usize>,
     /// The kinds of those numbers, and then of the build numbers.
     kinds: Vec<NumberKind>,
-    /// The suffix without a prerelease, with `#` for each build number and `@` for a commit.
-    suffix: String,
+    pub(super) suffix: SuffixForm,
+    /// The shape with fewer numbers that may follow too.
+    shorter: Option<Box<Self>>,
 }
 
 /// Why a tag cannot follow the running one, from the smallest difference to the largest.
@@ -101,7 +84,7 @@ impl Shape {
 
         let (_, matched) = Self::parse(image_tag, pattern)?;
         let (whole, version) = Self::parse_whole(image_tag)?;
-        let may_change = whole.edition().system.is_some() || whole.has_build();
+        let may_change = whole.suffix.system.is_some() || whole.suffix.has_build();
         // A pattern such as `16.{version}-alpine` is meant to leave the higher versions out.
         (may_change && version.to_semver() == matched.to_semver()).then_some(whole)
     }
@@ -121,10 +104,11 @@ impl Shape {
             return None;
         }
 
-        let count = parts.numbers.split(['.', '-']).count();
+        let count = parts.count();
         let Numbering { kinds, suffix } = version.without_build(pattern).numbering(count);
         let product = version.product().to_owned();
-        Some((Self { has_v: None, product, number_count: Some(count), kinds, suffix }, version))
+        let shape = Self { product, number_count: Some(count), kinds, suffix, ..Self::default() };
+        Some((shape, version))
     }
 
     /// Returns the shape that a tag needs to follow the running `image_tag`, and the running
@@ -168,6 +152,20 @@ impl Shape {
         Some((shape, version))
     }
 
+    /// Lets tags like `shorter` follow too. After a person has gone from `1.4.2` to `1.4.2.1`, the
+    /// next release may be `1.4.2.2` or `1.4.3`.
+    pub(super) fn with_shorter(self, shorter: Option<&str>, settings: &TargetSettings) -> Self {
+        let template = settings.tag_template.as_ref();
+        let shape = |tag| Box::new(Self::required_after(tag, &settings.tag_pattern, template).0);
+        Self { shorter: shorter.map(shape), ..self }
+    }
+
+    /// Whether `tag` has the shorter shape, and not this one.
+    pub(super) fn is_shortened_to(&self, tag: &Self) -> bool {
+        !self.has_length_of(tag)
+            && self.shorter.as_ref().is_some_and(|shorter| shorter.difference(tag).is_none())
+    }
+
     /// How many numbers the version has.
     pub(super) fn number_count(&self) -> usize {
         self.number_count.unwrap_or_default()
@@ -200,72 +198,33 @@ impl Shape {
     }
 
     fn suffix_difference(&self, tag: &Self) -> Difference {
-        let own = self.edition();
-        let other = tag.edition();
+        let own = &self.suffix;
+        let other = &tag.suffix;
+        let mut builds = tag.kinds.iter().skip(tag.number_count());
+        let adds_high_build = !own.has_build() && builds.any(|kind| !kind.is_small());
 
-        if tag.is_nightly_beside(self) {
+        if other.adds_nightly_part_to(own) || adds_high_build {
             Difference::Nightly
-        } else if other.is_hotfix() || tag.adds_only_a_number_to(self) {
+        } else if other.is_hotfix() || other.adds_only_a_number_to(own) {
             Difference::Build
-        } else if own.is_same_as(&other) {
+        } else if own.has_edition_of(other) {
             if own.system == other.system { Difference::Base } else { Difference::System }
-        } else if self.differs_only_in_numbers_from(tag) {
+        } else if own.differs_only_in_numbers_from(other) {
             Difference::VariantNumber
-        } else if own.may_be_hotfix_of(&other) && own.system == other.system {
+        } else if own.may_be_hotfix_of(other) && own.system == other.system {
             Difference::WithoutFix
         } else {
             Difference::Variant
         }
     }
 
-    /// Whether it has a commit, a date, a high build number or a word such as `nightly`, and the
-    /// running tag has no such part.
-    fn is_nightly_beside(&self, running: &Self) -> bool {
-        let is_new = |part: &str| running.parts().all(|own| own != part);
-        let has_nightly_part = self.parts().any(|part| {
-            let is_run = part.len() >= RUN_DIGITS && !is_word(part);
-            (part == "@" || is_run || NIGHTLY_WORDS.contains(&part)) && is_new(part)
-        });
-
-        let mut builds = self.kinds.iter().skip(self.number_count());
-        has_nightly_part || (!running.has_build() && builds.any(|kind| !kind.is_small()))
-    }
-
-    fn adds_only_a_number_to(&self, running: &Self) -> bool {
-        let mut parts = self.parts();
-        if !running.parts().all(|own| parts.next() == Some(own)) {
-            return false;
-        }
-
-        match parts.collect::<Vec<_>>()[..] {
-            ["#"] => true,
-            [number] => !is_word(number) && self.edition().has_unknown_number(),
-            [word, "#"] => RUN_WORDS.contains(&word),
-            _ => false,
-        }
-    }
-
-    pub(super) fn edition(&self) -> Edition<'_> {
-        Edition::parse(&self.suffix)
-    }
-
     pub(super) fn is_hotfix(&self) -> bool {
-        is_hotfix_word(&self.product) || self.edition().is_hotfix()
-    }
-
-    pub(super) fn has_build(&self) -> bool {
-        self.suffix.contains('#')
+        is_hotfix_word(&self.product) || self.suffix.is_hotfix()
     }
 
     /// Whether it has no commit, and no build number except at its end.
     pub(super) fn varies_only_at_end(&self) -> bool {
-        let before_build = self.suffix.strip_suffix('#').unwrap_or(&self.suffix);
-        !before_build.contains(['#', '@']) && !self.product.contains("{commit}")
-    }
-
-    /// Whether the two suffixes differ, but have the same letters.
-    pub(super) fn differs_only_in_numbers_from(&self, tag: &Self) -> bool {
-        self.suffix != tag.suffix && self.suffix_letters().eq(tag.suffix_letters())
+        self.suffix.varies_only_at_end() && !self.product.contains("{commit}")
     }
 
     fn has_length_of(&self, tag: &Self) -> bool {
@@ -291,14 +250,6 @@ impl Shape {
     /// Whether the version has more than one number.
     fn is_dotted(&self) -> bool {
         self.number_count.is_none_or(|count| count > 1)
-    }
-
-    fn parts(&self) -> impl Iterator<Item = &str> {
-        self.suffix.split_terminator('-')
-    }
-
-    fn suffix_letters(&self) -> impl Iterator<Item = char> {
-        self.suffix.chars().filter(char::is_ascii_alphabetic)
     }
 }
 

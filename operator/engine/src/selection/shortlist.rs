@@ -15,7 +15,8 @@ use super::{
 use crate::{
     annotations::TargetSettings,
     image::is_tag,
-    version::{Range, TagPattern, Version},
+    order::starts_with_version,
+    version::{Range, TagPattern, Version, suffix::is_plain},
 };
 
 /// How many eligible tags are kept. If all of them are blocked, the target stays on its version.
@@ -37,6 +38,8 @@ pub struct TagFilter {
     shape: Shape,
     /// The shape of the whole running tag, if the pattern may outlive its base image.
     whole_shape: Option<Shape>,
+    /// Whether the running tag may be a ticket or a date that only looks like a version.
+    may_be_no_release: bool,
     range: Option<Range>,
     prereleases: bool,
     /// With `approval`, the running major and minor version. The highest update within each is
@@ -69,7 +72,21 @@ impl TagFilter {
             _ => None,
         };
         let whole_shape = Shape::with_pattern_text(image_tag, &pattern);
-        Self { pattern, shape, whole_shape, range, prereleases, running_numbers, spare_tags: 0 }
+        Self {
+            may_be_no_release: !(starts_with_version(image_tag, &pattern) && is_plain(image_tag)),
+            pattern,
+            shape,
+            whole_shape,
+            range,
+            prereleases,
+            running_numbers,
+            spare_tags: 0,
+        }
+    }
+
+    /// See [`Shape::with_shorter`].
+    pub(super) fn with_shorter(self, tag: Option<&str>, settings: &TargetSettings) -> Self {
+        Self { shape: self.shape.with_shorter(tag, settings), ..self }
     }
 
     /// Keeps more tags for a target that has already checked `checked` images. Otherwise many
@@ -85,7 +102,9 @@ impl TagFilter {
     /// A tag's version, and how the tag differs from those that can follow the running one.
     fn compare(&self, tag: &str) -> Option<(Version, Option<Difference>)> {
         if let Some((shape, version)) = Shape::parse(tag, &self.pattern) {
-            return Some((version, self.shape.difference(&shape)));
+            // As a similar tag, `7.5` is dropped if there is a `7.5.0`, for which it may only stand.
+            let shorter = self.shape.is_shortened_to(&shape).then_some(Difference::Length);
+            return Some((version, shorter.or_else(|| self.shape.difference(&shape))));
         }
 
         let version = self.whole_shape.as_ref()?.successor_version(tag)?;
@@ -114,6 +133,9 @@ pub struct Shortlist<'f> {
     highest_of_minor: Option<VersionedTag>,
     /// The highest tags that would be eligible but for their shape.
     similar: BTreeMap<Difference, BTreeSet<VersionedTag>>,
+    /// The release that leads on from a running tag such as `517-fix`: the highest plain version,
+    /// or else the highest with a suffix.
+    unlike_release: Option<(bool, VersionedTag)>,
 }
 
 impl<'f> Shortlist<'f> {
@@ -125,6 +147,7 @@ impl<'f> Shortlist<'f> {
             highest_of_major: None,
             highest_of_minor: None,
             similar: BTreeMap::new(),
+            unlike_release: None,
         }
     }
 
@@ -139,6 +162,16 @@ impl<'f> Shortlist<'f> {
         let Some((version, difference)) = filter.compare(tag) else { return };
         let is_wanted = (filter.prereleases || !version.is_prerelease())
             && filter.range.as_ref().is_none_or(|range| range.contains(&version));
+
+        let is_unlike = matches!(difference, Some(Difference::Unrelated | Difference::Scheme));
+        if filter.may_be_no_release
+            && is_wanted
+            && is_unlike
+            && starts_with_version(tag, &filter.pattern)
+        {
+            let release = VersionedTag { version: version.clone(), tag: tag.to_owned() };
+            self.unlike_release = self.unlike_release.take().max(Some((is_plain(tag), release)));
+        }
 
         let (kept, limit) = match (difference, is_wanted) {
             (None, true) => {
@@ -183,7 +216,9 @@ impl<'f> Shortlist<'f> {
             similar.retain(|other| other.version > highest.version);
         }
 
-        let kept = self.eligible.into_iter().chain(self.excluded).chain(similar);
+        let unlike = self.unlike_release.map(|(_, release)| release);
+        let unlike = unlike.filter(|release| !similar.contains(release));
+        let kept = self.eligible.into_iter().chain(self.excluded).chain(similar).chain(unlike);
         let items =
             kept.map(|kept| ListedVersion { tag: kept.tag.into(), ..ListedVersion::default() });
         Versions { items: items.collect(), ..Versions::default() }

@@ -3,8 +3,6 @@
 //! After a restart, listing all Releases takes a while. The operator uses this estimate to let
 //! targets with an update go ahead before that list is complete.
 
-use std::collections::BTreeMap;
-
 use belay_api::{
     annotations::Mode,
     target::{Attention, CandidateStatus, TargetStatus},
@@ -38,22 +36,11 @@ pub fn has_update(
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
     // For a fixed tag, the running version is the digest that the image is pinned to.
     let pinned_version = live.as_ref().and_then(|image| target.repo.pinned_version(image));
-    let context = SelectionContext {
-        releases,
-        prefix: &settings.prefix,
-        running: RunningImage {
-            release_tag: pinned_version.as_deref(),
-            image_tag: live.as_ref().and_then(ImageRef::tag),
-        },
-        chosen: None,
-        blocks: &[],
-        allowed: None,
-        missing_images: &BTreeMap::new(),
-        flaws: &BTreeMap::new(),
-        approvals: &BTreeMap::new(),
-        first_seen: &BTreeMap::new(),
-        now,
+    let running = RunningImage {
+        release_tag: pinned_version.as_deref(),
+        image_tag: live.as_ref().and_then(ImageRef::tag),
     };
+    let context = SelectionContext::without_history(releases, running, &settings.prefix, now);
 
     select(&target, &context).chosen().is_some_and(|chosen| !is_stuck(&chosen.tag, stored))
 }

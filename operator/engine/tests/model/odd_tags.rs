@@ -23,13 +23,17 @@ impl World {
 
     /// Makes the record of a chosen tag look as Belay 0.3.0 wrote it.
     fn record_as_old_operator(&mut self, counts_as: &str) {
+        self.rewrite_record(counts_as, None);
+    }
+
+    fn rewrite_record(&mut self, counts_as: &str, existed: Option<&str>) {
         let release_tag = (!self.follows_registry()).then(|| format!("v{counts_as}"));
         for release in value_mut(&mut self.observed.releases) {
             let annotations = Arc::make_mut(release).metadata.annotations.get_or_insert_default();
             let Some(text) = annotations.get_mut("belay.dev/chosen") else { continue };
 
             let mut record: Value = serde_json::from_str(text).unwrap();
-            record.as_object_mut().unwrap().remove("release").unwrap();
+            record["release"] = existed.into();
             record["countsAs"] =
                 serde_json::json!({ "imageTag": counts_as, "releaseTag": release_tag });
             *text = record.to_string();
@@ -159,6 +163,53 @@ fn a_ticket_that_an_older_belay_took_for_a_version_needs_one_command(
     assert_eq!(shop.outcome_of_release("1.0.2"), "1.0.2");
 }
 
+/// Belay 0.4.0 counted 1.0.0.2 as 1.0.0. It deployed 1.0.1 afterwards, but not 1.0.0.4.
+#[rstest]
+fn a_version_that_an_older_belay_cut_short_gets_no_new_kind_of_update_without_a_command(
+    #[values(&["1.0.0.2"], &["1.0.0.2", "fix.login"])] chosen: &[&str],
+    #[values(true, false)] is_advice_followed: bool,
+) {
+    let mut shop = group();
+    for tag in chosen {
+        shop.choose(tag);
+    }
+    shop.members.iter_mut().for_each(|member| member.rewrite_record("1.0.0", Some("Existed")));
+    let running = chosen[chosen.len() - 1];
+
+    assert_eq!(shop.outcome_of_release("1.0.0.4"), running);
+    let note = shop.members[0].note();
+    assert!(note.contains("kubectl release deploy web") && note.ends_with(running), "{note}");
+    shop.push_image("1.0.0.1");
+    assert_eq!(shop.outcome_of("1.0.0.1", FORCED), running);
+
+    if is_advice_followed {
+        assert_eq!(shop.outcome_of(running, PLAIN), "1.0.0.4");
+    }
+    assert_eq!(shop.outcome_of_release("1.0.1"), "1.0.1");
+}
+
+#[test]
+fn a_short_tag_that_stands_for_a_longer_one_is_not_deployed() {
+    let mut shop = group();
+    shop.choose("1.0.0.2");
+
+    shop.publish("1.0.1");
+    assert_eq!(shop.outcome_of_release("1.0.1.0"), "1.0.1.0");
+}
+
+#[rstest]
+fn a_rollback_to_a_hotfix_blocks_only_the_versions_above_it(
+    #[values(alone(), group())] mut shop: Namespace,
+    #[values("517-repair-checkout", "fix.login")] hotfix: &str,
+) {
+    shop.choose(hotfix);
+    shop.members[0].crashing.insert(image("1.2.0"));
+    shop.publish("1.1.0");
+    assert_eq!(shop.outcome_of_release("1.2.0"), hotfix);
+
+    assert_eq!(shop.outcome_of_release("1.0.1"), "1.0.1");
+}
+
 #[rstest]
 #[case("^1", "2.0.0", "^2")]
 #[case("~1.0", "2.0.0", "~2.0")]
@@ -217,4 +268,22 @@ fn one_step_leads_on_from_a_hotfix_in_the_chart_of_a_rebuilt_cluster(
 
     assert_eq!(shop.outcome_of("1.0.1", PLAIN), "1.0.1");
     assert_eq!(shop.outcome_of_release("1.0.2"), "1.0.2");
+}
+
+#[rstest]
+fn releases_with_a_suffix_lead_on_from_a_ticket_too(#[values("-r4", "-alpine")] suffix: &str) {
+    let mut web = World::new(3, false);
+    web.follow_tags();
+    web.github.clear();
+    web.publish("517-repair-checkout", true);
+    web.deployment.pods.clear();
+    web.write_image("helm", &image("517-repair-checkout"));
+    let mut shop = Namespace { members: vec![web], ..Namespace::default() };
+    let [newest, next] = ["1.0.1", "1.0.2"].map(|version| format!("{version}{suffix}"));
+
+    shop.outcome_of_release(&newest);
+    assert!(shop.members[0].note().ends_with(&newest), "{}", shop.members[0].note());
+
+    assert_eq!(shop.outcome_of(&newest, PLAIN), newest);
+    assert_eq!(shop.outcome_of_release(&next), next);
 }

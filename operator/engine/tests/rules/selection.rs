@@ -98,6 +98,8 @@ impl<'a> Case<'a> {
                 releases: &releases(self.releases),
                 running: self.running,
                 chosen: None,
+                shorter_tag: None,
+                order: None,
                 blocks: &self.blocks,
                 allowed: self.allowed,
                 missing_images: &self.missing,

@@ -15,7 +15,7 @@ use belay_api::{
 use belay_engine::{
     advice::{Explanation, explain, is_block},
     annotations::Source,
-    history::{condition, last_activation, tag},
+    history::{condition, is_same_tag, last_activation, tag},
 };
 use jiff::Timestamp;
 
@@ -67,11 +67,6 @@ impl Chain {
         let links = UpdateStep::ALL.iter().map(|step| inputs.link(*step)).collect();
         Self { title: inputs.title(), links }
     }
-}
-
-/// Whether two tags are equal, ignoring a leading `v`.
-pub fn is_same_tag(left: &str, right: &str) -> bool {
-    left.trim_start_matches('v') == right.trim_start_matches('v')
 }
 
 /// Everything that is known about the target whose steps are described.

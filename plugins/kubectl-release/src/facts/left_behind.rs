@@ -13,6 +13,7 @@ use belay_engine::{
     annotations::{AGREED_SETTINGS, target_name},
     history::{images, last_activation},
     image::ImageRef,
+    order::Order,
     workload::{WorkloadKind, WorkloadObject},
 };
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -88,7 +89,7 @@ impl Neighbour {
             .images
             .iter()
             .filter(|running| running.repository().is_mirror_of(image.repository()))
-            .filter(|running| !running.is_other_variant(image))
+            .filter(|running| !running.is_other_variant(image, &Order::default()))
             .filter_map(ImageRef::tag);
         if tags.clone().any(|tag| Some(tag) == image.tag()) {
             return None;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
-    AnnotationPrefix,
+    AnnotationPrefix, Release,
     annotations::{AnnotationKey, Mode},
     names::IMAGE_FIELD_MANAGER,
 };
@@ -11,6 +11,7 @@ use belay_engine::{
     annotations::{self, ContainerName, Source},
     hold::{HoldRecord, stops_updates},
     image::ImageRef,
+    order::Order,
     version::{TagPattern, VersionId},
     workload::{AppliedContainers, ContainerChoice, WorkloadKind, WorkloadObject},
 };
@@ -152,6 +153,15 @@ impl LiveWorkload {
     pub fn tag_pattern(&self, prefix: &AnnotationPrefix) -> TagPattern {
         let pattern = self.annotation(prefix, AnnotationKey::TagPattern);
         pattern.and_then(|text| text.parse().ok()).unwrap_or_default()
+    }
+
+    /// The order of the versions, by these Releases of its target.
+    pub fn order<'r>(
+        &self,
+        releases: impl IntoIterator<Item = &'r Release>,
+        prefix: &AnnotationPrefix,
+    ) -> Order {
+        Order::new(releases, prefix, self.tag_pattern(prefix))
     }
 
     /// Returns the value of the workload's `hold`, unless that is `false`, which holds nothing.

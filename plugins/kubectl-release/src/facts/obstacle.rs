@@ -4,7 +4,7 @@
 //! new pod cannot pull the image.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _,
+    NamedValue as _,
     conditions::find,
     reasons::{BlockedReason, HealthyReason},
     target::{
@@ -15,15 +15,14 @@ use belay_api::{
 pub use belay_engine::advice::is_block;
 use belay_engine::{
     advice::{Explanation, Placeholders, PodName, Suggestion, explain, stuck_candidate},
+    order::Order,
     reverted::find_revert,
     slim::Pod,
-    version::{Rank, TagPattern},
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use super::{
-    live::LiveWorkload,
     pods::{PodLine, pod_facts},
     summary::TargetSummary,
 };
@@ -124,23 +123,11 @@ pub fn versions_at_gates(status: &TargetStatus) -> impl Iterator<Item = GatedVer
 
 /// Returns the highest version that only `range` keeps out. Versions below the running one can be
 /// outside the range too, and are skipped.
-pub fn outside_range<'s>(
-    status: &'s TargetStatus,
-    live: Option<&LiveWorkload>,
-    prefix: &AnnotationPrefix,
-) -> Option<GatedVersion<'s>> {
-    let pattern = live.map(|live| live.tag_pattern(prefix)).unwrap_or_default();
-    let running_tag = status.current.as_ref()?.tag.as_ref()?;
-
-    // An image's tag need not fit the pattern of the releases' tags.
-    let running = [&pattern, &TagPattern::default()]
-        .into_iter()
-        .map(|pattern| Rank::from_undated_tag(running_tag, pattern))
-        .find(|rank| rank.version.is_some())?;
-
-    status.candidates.iter().filter_map(describe_gated).find(|version| {
-        version.gate == Gate::Range
-            && Rank::from_undated_tag(version.tag, &pattern).is_above(&running)
+pub fn outside_range<'s>(status: &'s TargetStatus, order: &Order) -> Option<GatedVersion<'s>> {
+    let running = order.rank_of_image(status.current.as_ref()?.tag.as_ref()?);
+    let mut versions = status.candidates.iter().filter_map(describe_gated);
+    versions.find(|version| {
+        version.gate == Gate::Range && order.rank(version.tag, None).is_above(&running)
     })
 }
 

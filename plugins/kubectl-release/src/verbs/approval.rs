@@ -1,7 +1,10 @@
 //! Code shared by the verbs that approve or reject a version for a target and its group.
 
 use belay_api::{NextStep, Release, annotations::AnnotationKey, target::CandidateStatus};
-use belay_engine::{approval::Rejected, history::name};
+use belay_engine::{
+    approval::Rejected,
+    history::{is_same_tag, name},
+};
 use kube::{ResourceExt as _, api::Patch};
 use serde_json::json;
 
@@ -12,7 +15,6 @@ use super::{
 use crate::{
     Error,
     cli::change::DryRun,
-    facts::chain::is_same_tag,
     read::{Snapshot, SnapshotParts},
 };
 

@@ -1,6 +1,7 @@
 //! `hold`: stops updates of a target, or of a namespace.
 
 use belay_api::{NextStep, annotations::AnnotationKey};
+use belay_engine::history::is_same_tag;
 use clap::Args;
 
 use super::{
@@ -12,7 +13,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, parse_reason},
-    facts::{chain::is_same_tag, explanation::can_roll_back, plan::Destination},
+    facts::{explanation::can_roll_back, plan::Destination},
     print::Line,
     read::SnapshotParts,
 };

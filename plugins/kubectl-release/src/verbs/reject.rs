@@ -4,7 +4,7 @@
 //! target, usually the active one. In a group, every member records it.
 
 use belay_api::{NextStep, Release, annotations::AnnotationKey};
-use belay_engine::approval::Rejected;
+use belay_engine::{approval::Rejected, history::is_same_tag};
 use clap::Args;
 use jiff::Timestamp;
 
@@ -19,7 +19,6 @@ use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
     facts::{
-        chain::is_same_tag,
         explanation::{NO_DESTINATION, can_roll_back},
         plan::{Destination, running_release, running_version},
     },

@@ -7,7 +7,7 @@ use belay_api::{
     annotations::AnnotationKey,
     target::{CandidateStatus, Gate, StalledReason},
 };
-use belay_engine::{annotations::annotation, block::Block};
+use belay_engine::{annotations::annotation, block::Block, history::is_same_tag};
 use clap::Args;
 use futures::TryStreamExt as _;
 use kube::{
@@ -27,7 +27,7 @@ use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
     error::ErrorClass,
-    facts::{chain::is_same_tag, summary::TargetSummary},
+    facts::summary::TargetSummary,
     print::Line,
     read::{SnapshotParts, api::api_resource},
 };

@@ -11,8 +11,7 @@ use crate::{
     chart_tag::ChartTag,
     history::ChartChange,
     kept::{
-        ACCEPT_ADVICE, KeptImage, find_image_to_copy, is_higher, is_same_version,
-        without_needless_digest,
+        ACCEPT_ADVICE, KeptImage, find_image_to_copy, is_same_version, without_needless_digest,
     },
     parse_image,
 };
@@ -48,7 +47,7 @@ impl ImageUse<'_> {
         self.kept.is_none()
             && self.chart == running.chart
             && !self.is_argument
-            && is_higher(self.chart, &running.live)
+            && running.is_behind_chart()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::shell::quote;
+use belay_workload::order::Order;
 
 use crate::{ImageQuestion, Settings, kept::is_higher, record::Record, tag_of};
 
@@ -13,13 +14,14 @@ pub struct ReplacedImage<'a> {
     pub live: &'a str,
     pub target: Option<String>,
     pub group: Option<&'a str>,
+    pub order: &'a Order,
 }
 
 impl ReplacedImage<'_> {
     /// The arguments of kubectl with which the operator brings the running version back. It does
     /// that only for a lower version.
     fn rollback(&self) -> Option<String> {
-        if !is_higher(self.question.chart_image?, self.live) {
+        if !is_higher(self.order, self.question.chart_image?, self.live) {
             return None;
         }
         let target = quote(self.target.as_ref()?);

@@ -202,8 +202,10 @@ fn describe_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
             let question = pod.workload.question(container);
-            let running =
-                question.live_image().or_else(|| pod.workload.image_before_rename(container));
+            let order = &pod.order;
+            let running = question
+                .live_image()
+                .or_else(|| pod.workload.image_before_rename(container, order));
             let Some(running) = running else { continue };
 
             let workload = chart
@@ -211,7 +213,13 @@ fn describe_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'
                 .iter()
                 .find(|workload| workload.kind == question.kind && workload.name == question.name);
             let migration = workload.and_then(|workload| chart.migration(workload));
-            messages.push(kept::describe_acceptance(&question, running, migration, &run.settings));
+            messages.push(kept::describe_acceptance(
+                &question,
+                running,
+                migration,
+                order,
+                &run.settings,
+            ));
         }
     }
     messages

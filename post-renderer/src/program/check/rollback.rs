@@ -248,6 +248,7 @@ impl RollbackCheck<'_> {
                     live,
                     target: workload.target_name(),
                     group: workload.upcoming_annotation(AnnotationKey::Group),
+                    order: &pod.order,
                 }));
             }
         }

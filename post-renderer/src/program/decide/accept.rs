@@ -3,6 +3,7 @@
 use belay_render_rules::{
     accept::{self, AcceptImage, Candidate},
     history::ChartChange,
+    kept::is_higher,
 };
 
 use super::{
@@ -53,13 +54,14 @@ fn candidate<'a>(
     related: &RelatedObjects<'_>,
     workload: &Workload<'_>,
     container: &'a Container,
-    live: &'a str,
+    live: &str,
 ) -> Candidate<'a> {
+    let chart = container.image.as_deref().unwrap_or_default().trim();
     Candidate {
-        chart: container.image.as_deref().unwrap_or_default().trim(),
-        live,
+        chart,
+        is_higher: is_higher(&related.order_of(workload), chart, live),
         // Any change of the chart counts here, even one to the live image.
-        is_changed: change_in_chart(run, workload, container, None) == ChartChange::Yes,
+        is_changed: change_in_chart(run, related, workload, container, None) == ChartChange::Yes,
         tag: classify_tag(related, workload, container, live),
     }
 }

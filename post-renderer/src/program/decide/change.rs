@@ -15,6 +15,7 @@ use crate::{
 /// `live`, if that is given, does not count.
 pub(super) fn change_in_chart(
     run: &Run<'_>,
+    related: &RelatedObjects<'_>,
     workload: &Workload<'_>,
     container: &Container,
     live: Option<&str>,
@@ -26,7 +27,8 @@ pub(super) fn change_in_chart(
     if !run.context.is_deploying() && run.observed.newest_record().is_err() {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.
-        let is_higher = live.is_some_and(|live| kept::is_higher(chart, live));
+        let is_higher =
+            live.is_some_and(|live| kept::is_higher(&related.order_of(workload), chart, live));
         return if is_higher { ChartChange::Yes } else { ChartChange::No };
     }
 
@@ -52,9 +54,12 @@ pub(super) fn classify_tag(
     live: &str,
 ) -> ChartTag {
     let Some(chart) = container.image.as_deref() else { return ChartTag::Untried };
-    let Some(target) = workload.target_key() else { return ChartTag::Untried };
+    if workload.target_key().is_none() {
+        return ChartTag::Untried;
+    }
 
     let earlier = workload.earlier_chart_image(container);
-    let releases = related.releases.get(&target).map_or(&[][..], Vec::as_slice);
-    TagFacts { chart: chart.trim(), earlier, live, releases }.classify()
+    let releases = related.releases_of(workload);
+    let order = &related.order_of(workload);
+    TagFacts { chart: chart.trim(), earlier, live, releases, order }.classify()
 }

@@ -9,6 +9,7 @@ use belay_render_rules::{
     kept::{self, Following, KeptImage},
     recreated,
 };
+use belay_workload::order::Order;
 
 use super::{
     ChartValueComment, FieldLocation, accept,
@@ -27,6 +28,8 @@ use crate::{
 pub(crate) struct PodVerdicts<'a> {
     pub(crate) workload: &'a Workload<'a>,
     pub(crate) verdicts: Vec<ImageVerdict>,
+    /// The order of its target's versions.
+    pub(crate) order: Order,
     /// Whether the workload was deleted, and is created with the version that it ran.
     is_recreated: bool,
 }
@@ -74,8 +77,9 @@ pub(super) fn decide<'a>(
             let verdicts = workload.scanned.containers.iter().map(|container| {
                 belay_render_rules::decide(&workload.question(container), &run.settings)
             });
+            let order = related.order_of(workload);
             let mut pod =
-                PodVerdicts { workload, verdicts: verdicts.collect(), is_recreated: false };
+                PodVerdicts { workload, order, verdicts: verdicts.collect(), is_recreated: false };
             restore_deleted_version(run, related, &mut pod, report);
             pods.push(pod);
         }
@@ -110,8 +114,7 @@ fn restore_deleted_version(
     if !workload.is_missing() {
         return;
     }
-    let Some(target) = workload.target_key() else { return };
-    let Some(releases) = related.releases.get(&target) else { return };
+    let releases = related.releases_of(workload);
 
     // The version is restored here only if the operator would restore it too. With a hold at a tag
     // or in the mode `observe`, that decision is left to the operator.
@@ -124,8 +127,12 @@ fn restore_deleted_version(
     for (container, verdict) in workload.scanned.containers.iter().zip(&mut pod.verdicts) {
         let question = workload.question(container);
         if workload.following(container) != Following::No
-            && let Some(restored) =
-                recreated::decide(&question, releases, &run.context.cli.annotation_prefix)
+            && let Some(restored) = recreated::decide(
+                &question,
+                releases,
+                &pod.order,
+                &run.context.cli.annotation_prefix,
+            )
         {
             report.hint(restored.decision.image().map(|image| {
                 format!(
@@ -191,6 +198,7 @@ fn catch_up_with_group(pod: &mut PodVerdicts<'_>, updated: &[&KeptImage]) {
 /// Gives a container the image that the rest of its pod keeps in place of the chart's.
 fn align_containers(pod: &mut PodVerdicts<'_>) {
     let workload = pod.workload;
+    let order = &pod.order.clone();
     let kept: Vec<_> = pod
         .containers()
         .filter(|(container, _)| workload.following(container) != Following::No)
@@ -205,7 +213,8 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         }
         let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));
         let same = same.map(|(_, live)| live.as_str());
-        let Some(pod_image) = same.or_else(|| workload.image_before_rename(container)) else {
+        let Some(pod_image) = same.or_else(|| workload.image_before_rename(container, order))
+        else {
             continue;
         };
 
@@ -213,7 +222,7 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         let following = workload.following(container);
         let is_init = container.full_name().is_init;
         if let Some(aligned) =
-            kept::decide_like_rest_of_pod(&question, following, is_init, pod_image)
+            kept::decide_like_rest_of_pod(&question, following, is_init, pod_image, order)
         {
             *verdict = aligned;
         }
@@ -297,8 +306,9 @@ fn kept_image<'a>(
         target: if is_followed { workload.target_name() } else { None },
         can_deploy: !workload.is_only_observed() && !workload.follows_fixed_tag(),
         group: upcoming_group(workload, container).map(str::to_owned),
-        change: change_in_chart(run, workload, container, Some(live)),
+        change: change_in_chart(run, related, workload, container, Some(live)),
         chart_tag: classify_tag(related, workload, container, live),
+        order: related.order_of(workload),
     })
 }
 

@@ -84,7 +84,7 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
         containers.push(FollowedImage {
             live: workload
                 .live_image(container)
-                .or_else(|| workload.image_before_rename(container)),
+                .or_else(|| workload.image_before_rename(container, &pod.order)),
             is_owned_by_helm: !owners.is_empty()
                 && owners.iter().all(|owner| run.settings.is_helm_manager(&owner.manager)),
             output: match &verdict.decision {

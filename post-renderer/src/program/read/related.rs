@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{NamedValue as _, Release, ReleaseTarget, target::Gate};
+use belay_api::{
+    NamedValue as _, Release, ReleaseTarget, annotations::AnnotationKey, target::Gate,
+};
 use belay_ownership::conflict::ReportedConflict;
 use belay_render_rules::{
     Comparison, FetchError, SharedFields,
@@ -12,6 +14,7 @@ use belay_render_rules::{
     kept::{is_higher, is_same_version},
     replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
 };
+use belay_workload::order::Order;
 use kube::Resource as _;
 use memchr::memmem::{self, Finder};
 use serde_json::Value;
@@ -70,8 +73,8 @@ pub(crate) struct RelatedObjects<'a> {
     pub(crate) jobs: Vec<RenderedJob>,
     pub(crate) scaled: Vec<ScaledWorkload<'a>>,
     pub(crate) shared: Vec<SharedObject<'a>>,
-    /// The Releases of the targets whose workload does not exist, or whose chart names another tag.
-    pub(crate) releases: BTreeMap<TargetKey, Vec<Release>>,
+    /// The Releases of the targets that need them.
+    releases: BTreeMap<TargetKey, Vec<Release>>,
     /// The versions that wait for an approval, for the targets whose chart names a higher version.
     pub(crate) unapproved: BTreeMap<TargetKey, Vec<String>>,
 }
@@ -107,13 +110,27 @@ impl<'a> RelatedObjects<'a> {
         Ok(related)
     }
 
-    /// Reads the Releases that say which version a deleted workload ran, and whether a tag of the
-    /// chart has been healthy. An upgrade that changes no tag usually needs none.
+    /// The Releases of a workload's target. There are none if they were not read.
+    pub(crate) fn releases_of(&self, workload: &Workload<'_>) -> &[Release] {
+        let releases = workload.target_key().and_then(|target| self.releases.get(&target));
+        releases.map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn order_of(&self, workload: &Workload<'_>) -> Order {
+        workload.order(self.releases_of(workload))
+    }
+
+    /// Reads the Releases that say which version a deleted workload ran, whether a tag of the chart
+    /// has been healthy, and what a chosen tag counts as. An upgrade that changes no tag usually
+    /// needs none.
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
         let (workloads, targets): (Vec<_>, Vec<_>) = run
             .non_hook_workloads()
             .filter(|workload| {
-                workload.is_missing() || is_behind_chart(workload) || has_changed_tag(run, workload)
+                workload.is_missing()
+                    || self.is_behind_chart(workload)
+                    || has_changed_tag(run, workload)
+                    || may_run_chosen_tag(workload)
             })
             .filter_map(|workload| Some((workload, workload.target_key()?)))
             .unzip();
@@ -149,7 +166,7 @@ impl<'a> RelatedObjects<'a> {
     fn read_unapproved(&mut self, run: &Run<'_>, reader: &Reader) {
         let targets: Vec<_> = run
             .non_hook_workloads()
-            .filter(|workload| is_behind_chart(workload))
+            .filter(|workload| self.is_behind_chart(workload))
             .filter_map(Workload::target_key)
             .collect();
 
@@ -168,6 +185,18 @@ impl<'a> RelatedObjects<'a> {
                 .filter_map(|candidate| Some(candidate["tag"].as_str()?.to_owned()));
             self.unapproved.insert(target.clone(), tags.collect());
         }
+    }
+
+    /// Whether the operator has updated a workload, and the chart names a higher version than it
+    /// runs.
+    fn is_behind_chart(&self, workload: &Workload<'_>) -> bool {
+        let order = self.order_of(workload);
+        workload.is_updated()
+            && workload.followed_containers().any(|container| {
+                let Some(chart) = &container.image else { return false };
+                let Some(live) = workload.live_image(container) else { return false };
+                is_higher(&order, chart, live)
+            })
     }
 
     fn read_jobs(&mut self, run: &Run<'_>, reader: &Reader) {
@@ -269,14 +298,11 @@ impl<'a> RelatedObjects<'a> {
     }
 }
 
-/// Whether the operator has updated a workload, and the chart names a higher version than it runs.
-fn is_behind_chart(workload: &Workload<'_>) -> bool {
-    workload.is_updated()
-        && workload.followed_containers().any(|container| {
-            let Some(chart) = &container.image else { return false };
-            let Some(live) = workload.live_image(container) else { return false };
-            is_higher(chart, live)
-        })
+/// Whether a person has used `deploy` on a workload. A recreated one has lost that annotation, so a
+/// container that may have been renamed counts too.
+fn may_run_chosen_tag(workload: &Workload<'_>) -> bool {
+    workload.live().is_some_and(|live| live.annotation(AnnotationKey::Deploy).is_some())
+        || workload.dropped_containers().any(|live| workload.followed_now.contains(&live.name))
 }
 
 /// Whether the chart has changed a followed image to another one than the live one.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use belay_api::{
-    NamedValue as _, TargetName,
+    NamedValue as _, Release, TargetName,
     annotations::{AnnotationKey, Mode},
     names::ANNOTATIONS_FIELD_MANAGER,
 };
@@ -16,7 +16,7 @@ use belay_render_rules::{
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, annotations::Source,
-    image::ImageRef, is_helm, is_interactive_tool,
+    image::ImageRef, is_helm, is_interactive_tool, order::Order, version::TagPattern,
 };
 use serde_json::json;
 
@@ -158,6 +158,11 @@ impl<'a> Workload<'a> {
         Some(TargetKey { name: self.target_name()?, namespace: self.namespace.to_owned() })
     }
 
+    /// The order of its versions, by these Releases of its target.
+    pub(super) fn order(&self, releases: &[Release]) -> Order {
+        Order::new(releases, &self.context.cli.annotation_prefix, TagPattern::default())
+    }
+
     pub(crate) fn annotation_path(&self, key: AnnotationKey) -> FieldPath {
         let name = self.context.cli.annotation_prefix.key(key);
         FieldPath::of_fields(["metadata", "annotations", &name])
@@ -277,7 +282,11 @@ impl<'a> Workload<'a> {
 
     /// If the chart has renamed a followed container to this one, returns that container's live
     /// image. A dropped container counts if it has the same repository and variant.
-    pub(crate) fn image_before_rename(&self, container: &Container) -> Option<&'a str> {
+    pub(crate) fn image_before_rename(
+        &self,
+        container: &Container,
+        order: &Order,
+    ) -> Option<&'a str> {
         if !self.is_updated() {
             return None;
         }
@@ -287,7 +296,7 @@ impl<'a> Workload<'a> {
             let Ok(image) = live.image.parse::<ImageRef>() else { return false };
             self.followed_now.contains(&live.name)
                 && image.repository().is_mirror_ignoring_prefix(chart.repository())
-                && !image.is_other_variant(&chart)
+                && !image.is_other_variant(&chart, order)
         })?;
         if self.following(container) == Following::No { None } else { Some(&renamed.image) }
     }

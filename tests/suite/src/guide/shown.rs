@@ -34,7 +34,7 @@ pub fn check(line: usize, command: &str, shown: &[String], code: &str, output: &
 
 /// Replaces an age, a time, a digest or the random part of a pod's name, so pages can show real
 /// ones.
-fn mask(word: &str) -> String {
+pub fn mask(word: &str) -> String {
     let core = word.trim_matches(|c| "(),;.\"".contains(c));
     let is_age = core.starts_with(|c: char| c.is_ascii_digit())
         && core.ends_with(['s', 'm'])

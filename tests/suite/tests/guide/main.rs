@@ -5,6 +5,7 @@ mod completeness;
 mod examples;
 mod executor_tests;
 mod needs_tools;
+mod order;
 mod pages;
 mod picture;
 mod stories;

@@ -24,9 +24,10 @@ use crate::{
     group::Group,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
     migration::{has_succeeded, newer_schema_warning},
+    order::Order,
     settings::Settings,
     text,
-    version::{Rank, TagPattern},
+    version::TagPattern,
     workload::facts::WorkloadFacts,
 };
 
@@ -156,7 +157,9 @@ impl NotifiedTarget<'_> {
     /// A warning to append to a cause, if the abandoned version has already migrated the database.
     /// Otherwise it is empty.
     fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
-        let rank = |version| Rank::from_undated_tag(version, &TagPattern::default());
+        let releases = self.releases.iter().copied();
+        let order = Order::new(releases, &self.settings.prefix, TagPattern::default());
+        let rank = |version| order.rank(version, None);
         // A version above the abandoned one is not older than the schema, so it needs no warning.
         if !has_succeeded(abandoned, &self.settings.prefix)
             || rank(running).is_above(&rank(tag(abandoned)))

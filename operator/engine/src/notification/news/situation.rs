@@ -9,7 +9,7 @@ use crate::{
     history::{has_ended, has_finished_rollout, is_healthy, last_activation, open_activation, tag},
     judge::Comparison,
     notification::{EventKind, Outlook, Situation},
-    version::Rank,
+    order::Order,
 };
 
 impl NotifiedTarget<'_> {
@@ -118,8 +118,9 @@ impl NotifiedTarget<'_> {
             return !has_finished_rollout(active);
         }
 
-        let rank = |tag| Rank::from_undated_tag(tag, &settings.tag_pattern);
-        !rank(tag(active)).is_above(&rank(version))
+        let releases = self.releases.iter().copied().chain([&**active]);
+        let order = Order::new(releases, &self.settings.prefix, settings.tag_pattern.clone());
+        !order.rank(tag(active), None).is_above(&order.rank(version, None))
     }
 
     /// Whether a member has yet to finish its rollback from this version.

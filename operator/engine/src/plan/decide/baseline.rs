@@ -30,7 +30,7 @@ use crate::{
         target_view::{RankedTag, Target},
     },
     time,
-    version::suffix::may_have_commit,
+    version::TagKind,
 };
 
 /// The suffix of a version whose containers run different versions. It is added if the first
@@ -257,9 +257,12 @@ fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
     for container in &target.settings.containers {
         let RankedTag { tag: container_version, rank } =
             target.version_of_image(target.live_image_of(container));
-        let is_commit = may_have_commit(&container_version)
-            && (target.settings.is_manual || target.has_no_order(replaced));
-        if rank.has_no_order() && rank.digest.is_none() && !is_commit {
+        let is_release = match rank.kind {
+            TagKind::Version | TagKind::Digest(_) | TagKind::Choice { .. } => true,
+            TagKind::Commit => target.settings.is_manual || target.has_no_order(replaced),
+            TagKind::Name => false,
+        };
+        if !is_release && rank.published.is_none() {
             return None;
         }
         is_mixed |= container_version != version;

@@ -178,7 +178,7 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
     // the source has answered, any digest may be that one.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
     let is_higher = live.rank.is_above(replaced_rank)
-        || (live.rank.digest.is_some() && may_be_current)
+        || (live.rank.is_digest() && may_be_current)
         || (is_new_commit(target, change.manager) && !live.rank.is_below(replaced_rank));
     // A higher version stays, unless it is blocked. Only `--accept-image` overrides a block.
     if is_higher && !target.was_blocked_at_start() {

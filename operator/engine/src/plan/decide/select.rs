@@ -129,12 +129,14 @@ pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Opt
     if !has_related_images(target, findings) {
         return None;
     }
-    if let Some(note) = deploy::describe_miscount(target) {
-        return Some(Selection::with_note(note));
-    }
     wake_when_latest_is_old_enough(target, listed, findings);
 
     let mut selection = select_among(target, target.versions().unwrap_or(listed), findings);
+    if selection.updates.is_empty()
+        && let Some(note) = deploy::describe_miscount(target)
+    {
+        return Some(Selection::with_note(note));
+    }
     migration::explain_blocks(target, &mut selection);
     group::explain_refusals(target, &mut selection);
     deploy::explain_choice(target, &mut selection);
@@ -183,7 +185,9 @@ fn wake_when_latest_is_old_enough(target: &Target<'_>, listed: &Versions, findin
 fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Findings) -> Selection {
     // This is the running image as Belay asked for it. Admission may have rewritten the live one.
     let image = target.asked_image();
-    let mut running = target.running_image(image.as_ref());
+    // Upgrading Belay must start no update, so a tag that was miscounted still counts as it did.
+    let mut running =
+        target.miscount().map_or_else(|| target.running_image(image.as_ref()), Into::into);
     // For a fixed tag, the running version is the live digest, even if that has no Release.
     let live_digest = target.settings.repo.fixed_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
@@ -196,6 +200,8 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
         prefix: &target.operator.prefix,
         running,
         chosen: target.running_choice(),
+        shorter_tag: target.shorter_tag(running),
+        order: Some(&target.order),
         blocks: &blocks,
         allowed: target.unused_allow(),
         missing_images: &missing_images(target),

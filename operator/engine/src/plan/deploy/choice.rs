@@ -1,8 +1,6 @@
 //! Works out what it would mean to deploy a named version. The plugin shows this as its plan, and
 //! the operator answers the request from it.
 
-use std::collections::BTreeMap;
-
 use belay_api::{Duration, annotations::Mode};
 
 use super::{
@@ -12,10 +10,11 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
-    deploy::{OrdinaryRelease, OrdinaryTags, Refusal, RefusalKind, numbers::version_of},
+    deploy::{Refusal, RefusalKind},
+    order::{OrdinaryRelease, OrdinaryTags, version_of},
     plan::{approval, source::passed_over, target_view::Target},
     selection::{Candidate, ChosenTag, RunningImage, Selection, SelectionContext, select},
-    version::{VersionId, suffix::may_have_commit},
+    version::{TagKind, VersionId},
 };
 
 /// A version that a person has named, and that Belay can deploy.
@@ -38,7 +37,7 @@ pub struct Choice {
     pub above_range: Option<String>,
     /// Says which version an unusual tag counts as.
     pub counted: Option<String>,
-    /// Whether the request lets updates go on that Belay 0.3.0 has ended by mistake.
+    /// Whether the request lets updates go on that an earlier Belay has ended by mistake.
     pub ends_miscount: bool,
     pub(super) counts_as: Option<OrdinaryTags>,
     pub(in crate::plan) release: ReleaseCheck,
@@ -65,16 +64,17 @@ impl Choice {
         }
 
         let counts_as = ordinary::tags_of(target, &candidate);
-        let release = ordinary::check_release(target, counts_as.as_ref());
+        let other_tags = counts_as.as_ref().filter(|tags| tags.image_tag != candidate.image_tag);
+        let release = ordinary::check_release(target, other_tags);
         let running = target.running_image(image.as_ref());
-        let before = select_after(target, running, target.running_choice());
+        let before = select_after(target, running, target.running_choice(), None);
         let after = if let Some(tags) = &counts_as {
             let chosen = ChosenTag { tag: &candidate.tag, is_preview: false };
-            select_after(target, tags.as_running(), Some(chosen))
+            select_after(target, tags.into(), Some(chosen), tags.shorter_tag.as_deref())
         } else {
             let release_tag = Some(candidate.tag.as_str());
             let own_tags = RunningImage { release_tag, image_tag: Some(&candidate.image_tag) };
-            select_after(target, own_tags, None)
+            select_after(target, own_tags, None, None)
         };
 
         // The best update that the choice makes unnecessary, or else the running version.
@@ -83,9 +83,7 @@ impl Choice {
 
         let counted_tag = counts_as.as_ref().map_or(candidate.tag.as_str(), OrdinaryTags::tag);
         let is_commit = target.settings.repo.is_registry()
-            && may_have_commit(counted_tag)
-            && version_of(counted_tag, &target.settings.tag_pattern).is_none()
-            && !candidate.tag.is_digest();
+            && target.order.rank(counted_tag, None).kind == TagKind::Commit;
         let is_followed_by_releases =
             !target.settings.is_manual && after.above_range.is_none() && !is_commit;
 
@@ -103,7 +101,7 @@ impl Choice {
             is_held: !checks::holds(target).is_empty(),
             is_followed_by_releases,
             above_range: after.above_range,
-            counted: counts_as.as_ref().and_then(|tags| describe_count(target, tags, &release)),
+            counted: other_tags.and_then(|tags| describe_count(target, tags, &release)),
             ends_miscount,
             counts_as,
             release,
@@ -135,9 +133,7 @@ pub(super) fn check_accepted_request(
     candidate: &Candidate,
 ) -> Result<(), Refusal> {
     let Some(waiting) = state::accepted_candidate(target) else { return Ok(()) };
-    let counts_as = target.choice_of(&waiting.tag).and_then(|chosen| chosen.counts_as.as_ref());
-    let waiting_tag = counts_as.map_or(waiting.tag.as_str(), OrdinaryTags::tag);
-    if !version::is_lower(target, &candidate.tag, waiting_tag) {
+    if !version::is_lower(target, &candidate.tag, target.order.ordinary_tag(&waiting.tag)) {
         return Ok(());
     }
 
@@ -158,7 +154,7 @@ fn describe_count(
         return (!target.settings.is_manual).then(|| text.to_owned());
     };
 
-    let version = version.to_semver();
+    let version = version.without_suffix();
     Some(match release {
         ReleaseCheck::Known(OrdinaryRelease::Existed | OrdinaryRelease::Unknown) => {
             format!("version {version}")
@@ -196,6 +192,7 @@ fn select_after(
     target: &Target<'_>,
     running: RunningImage<'_>,
     chosen: Option<ChosenTag<'_>>,
+    shorter_tag: Option<&str>,
 ) -> Selection {
     let settings = TargetSettings {
         hold: None,
@@ -207,18 +204,16 @@ fn select_after(
     let lasting: Vec<_> =
         checks::all_blocks(target).filter(|block| block.until.is_none()).cloned().collect();
 
+    let releases = target.last_known_versions();
     let context = SelectionContext {
-        releases: &target.last_known_versions(),
-        prefix: &target.operator.prefix,
-        running,
         chosen,
+        shorter_tag: shorter_tag.or_else(|| target.shorter_tag(running)),
+        order: Some(&target.order),
         blocks: &lasting,
         allowed: target.unused_allow(),
-        missing_images: &BTreeMap::new(),
         flaws: &passed_over::flaws(target),
         approvals: &approval::states(target),
-        first_seen: &BTreeMap::new(),
-        now: target.now,
+        ..SelectionContext::without_history(&releases, running, &target.operator.prefix, target.now)
     };
     select(&settings, &context)
 }

@@ -5,20 +5,21 @@ use belay_api::shell::quote;
 
 use super::{ordinary, version};
 use crate::{
-    deploy::{OrdinaryRelease, numbers::version_of},
     history::tag,
+    order::{OrdinaryRelease, starts_with_version, version_of},
     plan::target_view::Target,
     selection::{Obstacle, Selection},
-    version::{TagParts, suffix::is_plain},
+    version::suffix::is_plain,
 };
 
-/// Says that Belay 0.3.0 took the running tag for a wrong version, and how updates go on.
+/// Says that an earlier Belay took the running tag for a wrong version, and how updates go on.
 pub(crate) fn describe_miscount(target: &Target<'_>) -> Option<String> {
-    let wrong = target.miscount()?.to_semver();
+    let wrong =
+        version_of(target.miscount()?.tag(), &target.settings.tag_pattern)?.without_suffix();
     let running = tag(target.active?);
     Some(format!(
-        "{running} was counted as version {wrong}, so no release replaces it; to let newer \
-         releases follow it again, run: {}",
+        "{running} was counted as version {wrong}, which can keep newer releases away; to let \
+         them follow it, run: {}",
         deploy_command(target, running)
     ))
 }
@@ -58,10 +59,9 @@ pub(crate) fn explain_choice(target: &Target<'_>, selection: &mut Selection) {
 /// what it counts as.
 fn explain_odd_tag(target: &Target<'_>, running: &str, selection: &mut Selection) {
     let pattern = &target.settings.tag_pattern;
-    let is_dotted = TagParts::parse(running).is_some_and(|parts| parts.numbers.contains('.'));
     let has_release =
         !target.settings.repo.is_registry() && target.listed_version(running).is_some();
-    if (is_dotted && is_plain(running)) || has_release {
+    if (starts_with_version(running, pattern) && is_plain(running)) || has_release {
         return;
     }
 
@@ -69,9 +69,9 @@ fn explain_odd_tag(target: &Target<'_>, running: &str, selection: &mut Selection
     let releases = listed.filter(|listed| {
         !listed.draft && !listed.prerelease && version::ends_odd_tag(target, &listed.tag, running)
     });
-    let Some(newest) = releases.max_by_key(|listed| version_of(&listed.tag, pattern)) else {
-        return;
-    };
+    let newest =
+        releases.max_by_key(|listed| (is_plain(&listed.tag), version_of(&listed.tag, pattern)));
+    let Some(newest) = newest else { return };
 
     let message = format!(
         "{running} is not numbered like the releases, so none replaces it; to go on with {}, run: {}",

@@ -5,7 +5,7 @@
 
 use super::version;
 use crate::{
-    deploy::{OrdinaryRelease, OrdinaryTags, numbers::version_of},
+    order::{OrdinaryRelease, OrdinaryTags, version_of},
     plan::target_view::Target,
     selection::{Candidate, ListedVersion},
     version::{Rank, TagParts, Version, VersionId, suffix::is_plain},
@@ -22,28 +22,30 @@ pub(in crate::plan) enum ReleaseCheck {
 
 /// The tags that the candidate will count as, unless its own can stand for themselves.
 pub(super) fn tags_of(target: &Target<'_>, candidate: &Candidate) -> Option<OrdinaryTags> {
-    let running = target.live_version();
-    let rank = Rank::from_undated_tag(&candidate.tag, &target.settings.tag_pattern)
-        .without_commit(&target.settings.tag_pattern);
-    let is_ordinary =
-        version::is_of_followed_kind(target, candidate) && !rank.is_below(&running.rank);
+    let rank = Rank::from_undated_tag(&candidate.tag, &target.settings.tag_pattern);
+    let is_below = rank.is_below(&target.live_version().rank);
     let running_tag = version::running_ordinary_tag(target);
-    if is_ordinary || version::ends_odd_tag(target, &candidate.tag, &running_tag) {
+    if (version::is_of_followed_kind(target, candidate) && !is_below)
+        || version::ends_odd_tag(target, &candidate.tag, &running_tag)
+    {
         return None;
     }
 
-    let named = version::version_in(target, &candidate.tag, &running_tag);
     let image = target.asked_image();
-    let mut tags = OrdinaryTags::new(target.running_image(image.as_ref()), named.as_ref());
-    if let Some(named) = &named
-        && ends_suffix(target, &candidate.tag, named)
-        && let Some(TagParts { prefix, numbers, .. }) = TagParts::parse(&tags.image_tag)
-    {
-        tags = OrdinaryTags { release_tag: None, image_tag: format!("{prefix}{numbers}") };
+    let running = target.running_image(image.as_ref());
+    let mut tags = OrdinaryTags::of_image(running.image_tag.unwrap_or("latest"));
+    tags.release_tag = running.release_tag.map(str::to_owned);
+    if let Some(named) = version::version_in(target, &candidate.tag, &running_tag) {
+        if ends_suffix(target, &candidate.tag, &named)
+            && let Some(TagParts { prefix, numbers, .. }) = TagParts::parse(&tags.image_tag)
+        {
+            tags = OrdinaryTags::of_image(&format!("{prefix}{numbers}"));
+        }
+        tags = tags.with_numbers_of(&named, &candidate.tag);
     }
 
-    let is_itself = tags.image_tag == candidate.image_tag && !rank.is_below(&running.rank);
-    if is_itself { None } else { Some(tags) }
+    let is_itself = tags.image_tag == candidate.image_tag && tags.shorter_tag.is_none();
+    if is_itself && !is_below { None } else { Some(tags) }
 }
 
 /// Whether a plain version ends the suffix of the running tag. It does unless the registry has that

@@ -3,12 +3,10 @@
 use belay_api::Release;
 
 use crate::{
-    deploy::{
-        Refusal, RefusalKind,
-        numbers::{has_form_of, version_in_choice, version_of},
-    },
+    deploy::{Refusal, RefusalKind},
     history::{first_image, images, last_activation, tag, version},
     image::{ImageRef, is_tag},
+    order::{has_form_of, starts_with_version, version_in_choice, version_of},
     plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
     version::{Version, VersionId, suffix::is_plain},
@@ -157,7 +155,7 @@ pub(super) fn ends_odd_tag(target: &Target<'_>, named: &str, running: &str) -> b
         listed.any(|other| other.tag != running && has_form_of(&other.tag, running, pattern))
     };
 
-    is_plain(named)
+    (is_plain(named) || (!settings.is_manual && starts_with_version(named, pattern)))
         && version_in(target, named, running).is_some()
         && version_of(running, pattern).is_some()
         && version_in_choice(running, named, pattern).is_none()

@@ -187,8 +187,7 @@ pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
         // An expired block counts too. Its expiry has freed the group, and a new block would undo
         // that.
         let mut blocks = peer.summary.blocks.iter().map(|(_, block)| block);
-        peer.runs(tag(left))
-            || blocks.any(|block| block.covers(tag(left), &rank, &target.settings.tag_pattern))
+        peer.runs(tag(left)) || blocks.any(|block| block.covers(tag(left), &rank, &target.order))
     };
     // If the version has run here again since the Rollback, that Rollback no longer speaks against
     // it.

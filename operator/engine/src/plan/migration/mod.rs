@@ -130,8 +130,7 @@ fn decide_start(
     let pullable: Vec<_> = pullable.iter().map(String::as_str).collect();
 
     let earlier = earlier_tags(target, release);
-    let chosen = chosen_tags(target);
-    let tags = MigrationTags { images: &pullable, earlier: &earlier, chosen: &chosen };
+    let tags = MigrationTags { images: &pullable, earlier: &earlier, order: &target.order };
     migration_of(target, release).begin(template, attempt, tags)
 }
 
@@ -143,16 +142,6 @@ fn next_attempt(record: &MigrationRecord) -> u32 {
     } else {
         record.attempt.saturating_add(1)
     }
-}
-
-/// The tags that people have chosen, each with the image tag that it counts as.
-fn chosen_tags(target: &Target<'_>) -> Vec<TagChange> {
-    let change = |release: &Release| {
-        let counts_as = target.choice_of(tag(release))?.counts_as.as_ref()?;
-        let old = VersionTags::from_release(release).image_tag?;
-        Some(TagChange { old, new: counts_as.image_tag.clone() })
-    };
-    target.releases().filter_map(change).collect()
 }
 
 /// The tags by which the Job's template may still name another version, each with the tag that

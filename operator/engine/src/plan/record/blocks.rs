@@ -61,7 +61,7 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
     // Likewise for a registry outage. A registry's tags have no publication times, so the block
     // uses `last_patch` instead: the highest patch of the minor version of `to` that exists so far.
     if let (None, Some(to), Some(versions)) = (&block.last_patch, &block.to, target.versions()) {
-        new.last_patch = Block::find_last_patch(&to.tag, versions, &target.settings.tag_pattern);
+        new.last_patch = Block::find_last_patch(&to.tag, versions, &target.order);
     }
 
     if block.is_in_effect_at(target.now) {

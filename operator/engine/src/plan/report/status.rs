@@ -199,11 +199,10 @@ fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
     let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
     blocks.retain(|block| block.is_in_effect_at(target.now));
 
-    let pattern = &target.settings.tag_pattern;
     blocks.sort_by(|first, second| {
         let first_left_at = first.abandoned_at.unwrap_or(target.now);
         let second_left_at = second.abandoned_at.unwrap_or(target.now);
-        let by_version = second.from.rank(pattern).total_cmp(&first.from.rank(pattern));
+        let by_version = second.from.rank(&target.order).total_cmp(&first.from.rank(&target.order));
         by_version.then(second_left_at.cmp(&first_left_at))
     });
     blocks.into_iter().take(limits::BLOCKS).map(block_status).collect()

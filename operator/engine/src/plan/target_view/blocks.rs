@@ -45,18 +45,9 @@ impl<'a> Target<'a> {
 
     /// Whether a block is in force and refuses this version.
     pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
-        // A tag that a person has chosen after a rollback was not among those that it passed.
-        let is_later_hotfix = !block.is_for(tag)
-            && self.choice_of(tag).is_some_and(|chosen| {
-                chosen.counts_as.is_some()
-                    && block.abandoned_at.is_none_or(|left| left <= chosen.time)
-            });
         // Without a source, no publication time will ever place a commit within the range.
         let is_other_commit = self.settings.is_manual && rank.has_no_order() && !block.is_for(tag);
-        !is_later_hotfix
-            && !is_other_commit
-            && block.is_in_effect_at(self.now)
-            && block.covers(tag, rank, &self.settings.tag_pattern)
+        !is_other_commit && block.is_in_effect_at(self.now) && block.covers(tag, rank, &self.order)
     }
 
     /// Whether any of the target's blocks is in force and refuses this Release.
@@ -334,9 +325,7 @@ impl<'a> Target<'a> {
         };
 
         let last_patch = match (to, self.versions()) {
-            (Some(to), Some(versions)) => {
-                Block::find_last_patch(to, versions, &self.settings.tag_pattern)
-            }
+            (Some(to), Some(versions)) => Block::find_last_patch(to, versions, &self.order),
             _ => None,
         };
 

@@ -4,37 +4,24 @@ use belay_api::Release;
 
 use super::Target;
 use crate::{
-    deploy::{Chosen, OrdinaryTags, correct_miscounts},
     history::tag,
+    order::{Chosen, Order, OrdinaryTags},
     selection::ChosenTag,
-    version::Version,
 };
 
 impl<'a> Target<'a> {
-    pub(super) fn find_choices(&self) -> Vec<(&'a Release, Chosen)> {
-        let of_peers = self.peers.iter().filter_map(|peer| peer.active);
-        let choices = self.releases().chain(of_peers).filter_map(|release| {
-            let chosen = Chosen::from_release(release, &self.operator.prefix)?;
-            chosen.applies_to(release).then_some((release, chosen))
-        });
-        let mut choices: Vec<_> = choices.collect();
-        correct_miscounts(&mut choices, &self.settings.tag_pattern);
-        choices
+    pub(super) fn read_order(&self) -> Order {
+        let releases = self.releases().chain(self.peers.iter().filter_map(|peer| peer.active));
+        Order::new(releases, &self.operator.prefix, self.settings.tag_pattern.clone())
     }
 
     pub(crate) fn choice_of(&self, version: &str) -> Option<&Chosen> {
-        let (_, chosen) = self.choices.iter().find(|(release, _)| tag(release) == version)?;
-        Some(chosen)
-    }
-
-    /// The tags that a Release counts as, if its own are not of the kind that the target follows.
-    pub(super) fn counts_as(&self, release: &Release) -> Option<&OrdinaryTags> {
-        self.choice_of(tag(release))?.counts_as.as_ref()
+        self.order.choice_of(version)
     }
 
     /// A Release's tag, or the one that it counts as.
     pub(crate) fn ordinary_tag<'s>(&'s self, release: &'s Release) -> &'s str {
-        self.counts_as(release).map_or(tag(release), OrdinaryTags::tag)
+        self.order.ordinary_tag(tag(release))
     }
 
     /// The running tag, if it counts as another one.
@@ -44,14 +31,21 @@ impl<'a> Target<'a> {
         Some(ChosenTag { tag, is_preview: chosen.is_preview() })
     }
 
-    /// The version that Belay 0.3.0 counted the running tag as by mistake, until a person has run
+    /// The tags that an earlier Belay counted the running one as by mistake, until a person has run
     /// `deploy` again.
-    pub(crate) fn miscount(&self) -> Option<&Version> {
+    pub(crate) fn miscount(&self) -> Option<&OrdinaryTags> {
         let accepted = self.request.as_ref().and_then(|request| request.acceptance());
         if accepted.is_some_and(|accepted| accepted.ends_miscount) {
             return None;
         }
-        self.choice_of(tag(self.active?))?.miscounted_as.as_ref()
+
+        // A release on GitHub can follow one with fewer numbers, so a lost number kept none away.
+        let chosen = self.choice_of(tag(self.active?))?;
+        let has_lost_number = chosen.counts_as.as_ref()?.shorter_tag.is_some();
+        chosen
+            .miscounted_as
+            .as_ref()
+            .filter(|_| !has_lost_number || self.settings.repo.is_registry())
     }
 
     /// Whether a person has chosen the running version although the present hold was in place.

@@ -63,7 +63,7 @@ impl<'a> Target<'a> {
     /// if possible.
     fn is_other_variant(&self, container: &ContainerName, image: &str) -> bool {
         let Ok(running) = self.asked_by_name(container).parse::<ImageRef>() else { return false };
-        image.parse::<ImageRef>().is_ok_and(|other| running.is_other_variant(&other))
+        image.parse::<ImageRef>().is_ok_and(|other| running.is_other_variant(&other, &self.order))
     }
 
     /// Like [`Self::asked_image_of`], but finds the container in the active Release only by its

@@ -39,13 +39,14 @@ use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
-    deploy::{Chosen, DeployRequest},
+    deploy::DeployRequest,
     group::GroupView,
     history::{History, is_proven, name},
     hold::HoldRecord,
     judge::{PodFacts, RolloutFacts, RolloutLimits, health},
     message::Message,
     observed::{Neighbours, Observed, RefusalCause, RefusedApply, WorkloadFacts},
+    order::Order,
     plan::common::denial,
     settings::Settings,
 };
@@ -91,8 +92,8 @@ pub(super) struct Target<'a> {
     blocks: Vec<(&'a Release, Block)>,
     /// The last request of `deploy`, which may be used up or expired.
     pub(super) request: Option<DeployRequest>,
-    /// The Releases that a person has chosen with `deploy`, on any member.
-    choices: Vec<(&'a Release, Chosen)>,
+    /// The order of its versions, with those that a person has chosen on any member.
+    pub(crate) order: Order,
 }
 
 /// Why the engine cannot plan for a workload.
@@ -174,7 +175,7 @@ impl<'a> Target<'a> {
             marks,
             blocks,
             request: DeployRequest::from_workload(workload, &operator.prefix),
-            choices: Vec::new(),
+            order: Order::default(),
         };
 
         // These fields are worked out from the ones above.
@@ -184,7 +185,7 @@ impl<'a> Target<'a> {
             .filter(|peer| peer.workload.uid != workload.uid)
             .map(|peer| Member::new(&target, peer))
             .collect();
-        target.choices = target.find_choices();
+        target.order = target.read_order();
         target.active = target.find_active();
         target.history.active = target.active;
         Ok(target)

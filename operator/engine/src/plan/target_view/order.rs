@@ -30,7 +30,7 @@ impl Target<'_> {
         let other_rank = self.rank(other);
         let is_undecided =
             other_rank.has_no_order() || rank.compare(&other_rank) == Some(Ordering::Equal);
-        let has_digest = rank.digest.is_some() || other_rank.digest.is_some();
+        let has_digest = rank.is_digest() || other_rank.is_digest();
         is_undecided && !has_digest && arrival(release) < arrival(other)
     }
 

@@ -82,10 +82,7 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn rank_of_tag(&self, tag: &str) -> Rank {
-        let pattern = &self.settings.tag_pattern;
-        let of_choice = self.choice_of(tag).and_then(|chosen| chosen.rank(pattern));
-        let own = || Rank::from_tag(tag, pattern, self.published(tag)).without_commit(pattern);
-        of_choice.unwrap_or_else(own)
+        self.order.rank(tag, self.published(tag))
     }
 
     pub(crate) fn release_name(&self, tag: &str) -> String {
@@ -102,8 +99,8 @@ impl<'a> Target<'a> {
     /// The tags that selection starts from. `image` is the running image as Belay applied it,
     /// before admission, which `asked_image` returns.
     pub(crate) fn running_image<'i>(&'i self, image: Option<&'i ImageRef>) -> RunningImage<'i> {
-        if let Some(tags) = self.active.and_then(|active| self.counts_as(active)) {
-            return tags.as_running();
+        if let Some(tags) = self.active.and_then(|active| self.order.counts_as(tag(active))) {
+            return tags.into();
         }
 
         // A Release that was named after its image tag does not tell the release tag.
@@ -114,6 +111,11 @@ impl<'a> Target<'a> {
     pub(crate) fn identify_version(&self, running: RunningImage<'_>) -> RunningVersion {
         let no_versions = Versions::default();
         RunningVersion::identify(running, self.versions().unwrap_or(&no_versions), &self.settings)
+            .with_shorter(self.shorter_tag(running), &self.settings)
+    }
+
+    pub(crate) fn shorter_tag(&self, running: RunningImage<'_>) -> Option<&str> {
+        self.order.shorter_tag(running.image_tag?)
     }
 
     /// How an image tag is derived from a release tag, such as `1.2.0-alpine` from `v1.2.0`.

@@ -3,7 +3,7 @@
 use std::{fmt, ops::RangeInclusive, str::FromStr};
 
 use super::{InvalidImage, Repository, is_tag};
-use crate::{text::has_only_hex_digits, version::Version};
+use crate::{order::Order, text::has_only_hex_digits};
 
 const EXPECTED: &str = "an image reference";
 /// The number of hex digits in a digest of any algorithm, and in one of SHA-256.
@@ -36,17 +36,11 @@ impl ImageRef {
     }
 
     /// Whether the tags name different variants, as `1.6.0-alpine` and `1.7.0-slim` do. A tag
-    /// without a version, such as `main`, could be any variant, so it never differs.
-    pub fn is_other_variant(&self, other: &Self) -> bool {
-        match (self.variant(), other.variant()) {
-            (Some(variant), Some(other_variant)) => variant != other_variant,
-            _ => false,
-        }
-    }
-
-    fn variant(&self) -> Option<String> {
-        let version = Version::find(self.tag()?)?;
-        Some(version.variant())
+    /// without a version, such as `main`, could be any variant, so it never differs. A tag that a
+    /// person has chosen has the variant that it counts as.
+    pub fn is_other_variant(&self, other: &Self, order: &Order) -> bool {
+        let variant = |image: &Self| Some(order.rank_of_image(image.tag()?).version?.variant());
+        variant(self).zip(variant(other)).is_some_and(|(own, other)| own != other)
     }
 
     /// The digest, `sha256:…`.

@@ -7,7 +7,7 @@
 use std::{borrow::Cow, fmt};
 
 use super::{
-    NumberKind, TagPattern,
+    NumberKind, SuffixForm, TagPattern,
     pattern::COMMIT_PLACEHOLDER,
     suffix::{self, Stage, Token},
 };
@@ -37,8 +37,7 @@ pub struct Version {
 pub struct Numbering {
     /// The kinds of the numbers, followed by those of the build numbers.
     pub kinds: Vec<NumberKind>,
-    /// The suffix, with `#` for each build number.
-    pub suffix: String,
+    pub suffix: SuffixForm,
 }
 
 impl Version {
@@ -85,11 +84,11 @@ impl Version {
 
     /// Describes how the version is numbered, up to its first `count` numbers.
     pub fn numbering(&self, count: usize) -> Numbering {
-        let shape = suffix::shape(&self.suffix);
+        let (parts, builds) = suffix::split_builds(&self.suffix);
         let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
         Numbering {
-            kinds: NumberKind::guess_all(&numbers, &shape.build_numbers),
-            suffix: shape.text,
+            kinds: NumberKind::guess_all(&numbers, &builds),
+            suffix: SuffixForm::new(parts),
         }
     }
 

@@ -5,7 +5,10 @@ use std::{fmt, ops::Deref};
 use belay_api::{Signature, TargetName, names::release_name};
 use serde::{Deserialize, Serialize};
 
-use crate::{image::is_tag, text::has_only_hex_digits};
+use crate::{
+    image::is_tag,
+    text::{has_only_hex_digits, starts_with_digit},
+};
 
 /// The name of the revision in the Releases that Belay creates.
 pub const APPLICATION_REVISION: &str = "application";
@@ -76,6 +79,16 @@ impl VersionId {
     }
 }
 
+/// Whether two tags name one version. A person may call an image `4.3.0` that its release calls
+/// `v4.3.0`.
+pub fn is_same_tag(left: &str, right: &str) -> bool {
+    without_v(left) == without_v(right)
+}
+
+fn without_v(tag: &str) -> &str {
+    tag.strip_prefix('v').filter(|rest| starts_with_digit(rest)).unwrap_or(tag)
+}
+
 /// Returns the shortened digits of `digest`, if both it and `tag` are valid.
 fn short_digits<'a>(tag: &str, digest: &'a str) -> Option<&'a str> {
     let digits = digest.strip_prefix(ALGORITHM)?;
@@ -138,7 +151,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::version::TagPattern;
+    use crate::version::{Rank, TagPattern};
 
     const DIGEST: &str = "sha256:4f1c9a2b3d5e00000000000000000000000000000000000000000000000000ff";
 
@@ -152,7 +165,9 @@ mod tests {
         let id = VersionId::from(text);
         assert_eq!(id.to_string(), text);
         assert_eq!(id.is_digest(), is_digest);
-        assert!(!is_digest || id.rank(&TagPattern::default(), None).version.is_none());
+        assert!(
+            !is_digest || Rank::from_undated_tag(text, &TagPattern::default()).version.is_none()
+        );
     }
 
     #[rstest]

@@ -3,21 +3,24 @@
 mod compare;
 mod id;
 mod number;
-mod order;
 mod parse;
 mod pattern;
 mod range;
+mod rank;
 pub mod suffix;
+mod suffix_form;
 mod template;
+mod words;
 
 pub use self::{
     compare::{Numbering, Version},
-    id::{APPLICATION_REVISION, VersionId},
+    id::{APPLICATION_REVISION, VersionId, is_same_tag},
     number::NumberKind,
-    order::Rank,
     parse::TagParts,
     pattern::TagPattern,
     range::Range,
+    rank::{Rank, TagKind},
+    suffix_form::SuffixForm,
     template::{Placeholder, TagTemplate, possible_tags},
 };
 use crate::text::excerpt;

@@ -122,6 +122,11 @@ impl<'t> TagParts<'t> {
         self.numbers.contains(['.', '-'])
     }
 
+    /// How many numbers the version has.
+    pub fn count(&self) -> usize {
+        self.numbers.split(['.', '-']).count()
+    }
+
     /// The name before the version: `cli` in `cli-v3.0.0`, and empty in `v3.0.0`.
     pub fn product(&self) -> &'t str {
         let name = match self.prefix.strip_suffix(['v', 'V']) {

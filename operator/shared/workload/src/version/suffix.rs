@@ -2,12 +2,15 @@
 //!
 //! Belay must tell them apart, because it follows new builds, skips prereleases by default, and
 //! never changes the variant. `1.6.0-debian-12-r4` may be updated to `1.6.0-debian-12-r5`, but not
-//! to `1.6.0-debian-13-r4`. A word that is in none of the lists below counts as part of the
-//! variant, so an unknown suffix never causes an update.
+//! to `1.6.0-debian-13-r4`. A word that Belay does not know counts as part of the variant, so
+//! an unknown suffix never causes an update.
 
 use std::fmt;
 
-use super::number::{NumberKind, has_commit_length};
+use super::{
+    number::{NumberKind, has_commit_length},
+    words::{self, Kind, Meaning},
+};
 use crate::text::{has_only_digits, has_only_hex_digits};
 
 pub const SEPARATORS: [char; 4] = ['-', '.', '_', '+'];
@@ -17,29 +20,6 @@ const MIN_COMMIT_LENGTH: usize = 7;
 /// Some build pipelines abbreviate it further.
 const SHORT_COMMIT_LENGTH: usize = 6;
 
-const PRERELEASE_WORDS: &[&str] =
-    &["alpha", "beta", "rc", "cr", "pre", "prerelease", "preview", "milestone", "snapshot"];
-/// These mean a prerelease only if a number follows: `-dev.3` is one, but `-dev` is often an image
-/// with a shell.
-const CHANNEL_WORDS: &[&str] =
-    &["dev", "nightly", "canary", "next", "edge", "test", "unstable", "experimental", "ea"];
-/// Words that name no variant, and whose numbers count builds.
-const BUILD_WORDS: &[&str] = &[
-    "r", "rev", "p", "patch", "post", "fix", "hotfix", "security", "build", "ls", "sp", "up",
-    "update",
-];
-/// Words that name a variant, and whose numbers count its builds.
-const EDITION_WORDS: &[&str] = &["b", "ce", "ee", "ci", "run", "eksbuild", "gke"];
-/// Words that name no variant, and say nothing about a number. `t` and `z` occur in timestamps.
-const FILLER_WORDS: &[&str] = &["stable", "lts", "final", "ga", "release", "t", "z"];
-/// Words that are followed by a platform's version, as in `jdk21`, and never by a build number. So
-/// a tag with a higher number there is not reported as a possible update.
-const PLATFORM_WORDS: &[&str] = &[
-    "alpine", "debian", "ubuntu", "ubi", "el", "rhel", "ltsc", "arm", "armv", "amd", "x", "cpuv",
-    "cu", "cuda", "rocm", "java", "jdk", "jre", "openjdk", "temurin", "corretto", "node", "php",
-    "py", "python", "ruby", "scala", "pg", "postgres", "mysql", "mariadb",
-];
-
 /// A run of digits or letters. Splitting them makes `r10` sort above `r9`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Token {
@@ -47,6 +27,8 @@ pub(super) enum Token {
     Word(String),
     /// A commit hash. Its value is dropped, because it says nothing about which version is newer.
     Commit,
+    /// Stands for any build number in the form of a suffix.
+    Build,
 }
 
 /// The kind of suffix, in ascending order.
@@ -67,15 +49,16 @@ enum Role {
 }
 
 impl Token {
-    fn word(&self) -> Option<&str> {
-        match self {
-            Self::Word(word) => Some(word),
-            Self::Number(_) | Self::Commit => None,
-        }
+    pub(super) fn word(&self) -> Option<&str> {
+        if let Self::Word(word) = self { Some(word) } else { None }
     }
 
-    fn is_in(&self, words: &[&str]) -> bool {
-        self.word().is_some_and(|word| words.contains(&word))
+    pub(super) fn number(&self) -> Option<u128> {
+        if let Self::Number(number) = self { Some(*number) } else { None }
+    }
+
+    pub(super) fn meaning(&self) -> Meaning {
+        words::look_up(self.word().unwrap_or_default()).1
     }
 }
 
@@ -85,6 +68,7 @@ impl fmt::Display for Token {
             Self::Number(number) => number.fmt(f),
             Self::Word(text) => text.fmt(f),
             Self::Commit => f.write_str("commit"),
+            Self::Build => f.write_str("build"),
         }
     }
 }
@@ -99,9 +83,10 @@ pub fn is_plain(tag: &str) -> bool {
     super::Version::parse(tag).is_some_and(|version| !version.has_suffix())
 }
 
-/// Whether a word is followed by a platform's version, as `jdk` is, and never by a build number.
-pub fn is_platform(word: &str) -> bool {
-    PLATFORM_WORDS.contains(&word)
+/// Whether a word, in any case and with any number after it, is one such as `hotfix`.
+pub fn is_hotfix_word(word: &str) -> bool {
+    let letters = word.trim_end_matches(|last: char| last.is_ascii_digit());
+    words::look_up(&letters.to_ascii_lowercase()).1 == Meaning::Hotfix
 }
 
 /// Whether a word looks like a commit hash, with or without the `g` of `git describe`.
@@ -170,38 +155,25 @@ fn roles(tokens: &[Token]) -> impl Iterator<Item = (&Token, Role)> {
 
     tokens.iter().enumerate().map(move |(index, token)| {
         let (before, rest) = tokens.split_at(index);
-        if !matches!(token, Token::Word(_)) {
+        let Some(word) = token.word() else {
             let role = number_role(before, rest, inherited);
             inherited = Some(role);
             return (token, role);
-        }
+        };
 
-        let roles = word_roles(before, token, rest.get(1));
-        inherited = roles.following_numbers;
-        (token, roles.word)
+        let is_numbered = matches!(rest.get(1), Some(Token::Number(_) | Token::Commit));
+        let role;
+        (role, inherited) = match words::look_up(word).0 {
+            Kind::Prerelease => (Role::Prerelease, Some(Role::Prerelease)),
+            Kind::Channel if is_numbered => (Role::Prerelease, Some(Role::Prerelease)),
+            Kind::Build => (Role::Build, Some(Role::Build)),
+            Kind::Filler => (Role::Build, None),
+            Kind::Edition => (Role::Variant, Some(Role::Build)),
+            _ if ends_k3s(before, word) => (Role::Variant, Some(Role::Build)),
+            Kind::Channel | Kind::Variant => (Role::Variant, Some(Role::Variant)),
+        };
+        (token, role)
     })
-}
-
-/// What a word says about itself and about the numbers after it.
-struct WordRoles {
-    word: Role,
-    following_numbers: Option<Role>,
-}
-
-fn word_roles(before: &[Token], word: &Token, next: Option<&Token>) -> WordRoles {
-    let is_numbered = matches!(next, Some(Token::Number(_) | Token::Commit));
-
-    if word.is_in(PRERELEASE_WORDS) || (is_numbered && word.is_in(CHANNEL_WORDS)) {
-        WordRoles { word: Role::Prerelease, following_numbers: Some(Role::Prerelease) }
-    } else if word.is_in(BUILD_WORDS) {
-        WordRoles { word: Role::Build, following_numbers: Some(Role::Build) }
-    } else if word.is_in(FILLER_WORDS) {
-        WordRoles { word: Role::Build, following_numbers: None }
-    } else if word.is_in(EDITION_WORDS) || ends_k3s(before, word) {
-        WordRoles { word: Role::Variant, following_numbers: Some(Role::Build) }
-    } else {
-        WordRoles { word: Role::Variant, following_numbers: Some(Role::Variant) }
-    }
 }
 
 /// Returns the role of the number or commit with which `rest` starts.
@@ -217,8 +189,8 @@ fn number_role(before: &[Token], rest: &[Token], inherited: Option<Role>) -> Rol
 
 /// Whether `word` is the `s` of a name such as `k3s` or `k0s`. These distributions of Kubernetes
 /// count their builds after it, as in `k3s1`.
-fn ends_k3s(before: &[Token], word: &Token) -> bool {
-    word.is_in(&["s"]) && matches!(before, [.., letter, Token::Number(_)] if letter.is_in(&["k"]))
+fn ends_k3s(before: &[Token], word: &str) -> bool {
+    word == "s" && matches!(before, [.., letter, Token::Number(_)] if letter.word() == Some("k"))
 }
 
 /// Whether the tokens start with a commit or a date. Those are never part of a variant, whichever
@@ -236,7 +208,7 @@ fn starts_with_commit_or_date(tokens: &[Token]) -> bool {
 /// Whether a number without a word is a package's revision or a build number, as in `1.6.0-2` and
 /// `8.7-1031`. `1.6.0-17`, `1.6.0-3.12` and `1.6.0-8-jre` may name a runtime.
 fn starts_with_revision(before: &[Token], tokens: &[Token]) -> bool {
-    let is_time_of_day = before.last().is_some_and(|word| word.is_in(&["t"]));
+    let is_time_of_day = before.last().and_then(Token::word) == Some("t");
     if is_time_of_day {
         return true;
     }
@@ -266,32 +238,23 @@ pub(super) fn variant(tokens: &[Token]) -> impl Iterator<Item = &Token> {
     roles(tokens).filter(|(_, role)| *role == Role::Variant).map(|(token, _)| token)
 }
 
-/// A suffix, split into what stays the same between builds and what changes.
-pub(super) struct SuffixShape {
-    /// The suffix with `#` for each build number.
-    pub(super) text: String,
-    pub(super) build_numbers: Vec<u128>,
-}
-
 /// Separates what stays the same between builds from the build numbers.
 ///
-/// `rc.1-debian-12-r4` gives `debian-12-r-#` and the build number 4. The prerelease is dropped, and
-/// a commit becomes `@`.
-pub(super) fn shape(tokens: &[Token]) -> SuffixShape {
+/// `rc.1-debian-12-r4` gives `debian-12-r` with a place for a build number, and the number 4.
+pub(super) fn split_builds(tokens: &[Token]) -> (Vec<Token>, Vec<u128>) {
     let mut parts = Vec::new();
     let mut build_numbers = Vec::new();
     for (token, role) in roles(tokens) {
         match (token, role) {
             (_, Role::Prerelease) => {}
-            (Token::Commit, _) => parts.push("@".to_owned()),
             (Token::Number(number), Role::Build) => {
-                parts.push("#".to_owned());
+                parts.push(Token::Build);
                 build_numbers.push(*number);
             }
-            _ => parts.push(token.to_string()),
+            _ => parts.push(token.clone()),
         }
     }
-    SuffixShape { text: parts.join("-"), build_numbers }
+    (parts, build_numbers)
 }
 
 /// Whether two suffixes first differ in a number that may count builds, although Belay takes it for
@@ -302,10 +265,13 @@ pub(super) fn may_count_builds(left: &[Token], right: &[Token]) -> bool {
     let differs_in_number =
         matches!(first_difference, (Some(Token::Number(_)), Some(Token::Number(_))));
 
-    let last_word = left.iter().take(common).rfind(|token| matches!(token, Token::Word(_)));
-    let follows_platform = last_word.is_some_and(|word| word.is_in(PLATFORM_WORDS));
+    differs_in_number && !ends_with_platform(&left[..common])
+}
 
-    differs_in_number && !follows_platform
+/// Whether the last word is one such as `jdk` or `alpine`, whose numbers never count builds.
+pub(super) fn ends_with_platform(tokens: &[Token]) -> bool {
+    let last_word = tokens.iter().rfind(|token| token.word().is_some());
+    matches!(last_word.map(Token::meaning), Some(Meaning::Platform | Meaning::System(..)))
 }
 
 /// Whether two suffixes differ only in their numbers and commits.

@@ -1,7 +1,7 @@
 //! Asks `belay`'s rule about the hooks in the record of an installed Helm release.
 
 use belay_api::AnnotationPrefix;
-use belay_engine::image::ImageRef;
+use belay_engine::{image::ImageRef, order::Order};
 use belay_render_rules::{chart::ChartWorkload, hook_risk::Surroundings};
 
 use super::{
@@ -47,6 +47,6 @@ fn stands_for(record: &Record, stored: &str, followed: &str) -> bool {
     let Ok(in_chart) = followed.parse::<ImageRef>() else { return false };
     let is_pinned = in_hook.digest().is_some() && in_hook.tag() == in_chart.tag();
     in_hook.repository().is_mirror_ignoring_prefix(in_chart.repository())
-        && !in_hook.is_other_variant(&in_chart)
+        && !in_hook.is_other_variant(&in_chart, &Order::default())
         && (is_pinned || !is_from_chart(record, stored))
 }

@@ -6,7 +6,6 @@ use belay_api::{AnnotationPrefix, Release, gates::Verdict};
 use belay_engine::{
     annotations::is_gitops,
     history::{self, images, last_activation},
-    version::Rank,
 };
 use belay_ownership::Identity;
 use jiff::Timestamp;
@@ -91,21 +90,18 @@ pub(super) fn describe_next_update(
 
     let from_tag = history::tag(from);
     let to_tag = history::tag(to);
-    let pattern = live.tag_pattern(prefix);
-    let has_no_order =
-        Rank::from_undated_tag(from_tag, &pattern).without_commit(&pattern).has_no_order();
-    let is_digest = history::version(from).is_digest();
+    let rank = live.order([from], prefix).rank(from_tag, None);
 
     let blocked = if !will_block {
         "nothing is blocked".to_owned()
-    } else if has_no_order {
+    } else if rank.has_no_order() {
         format!("{from_tag} is blocked")
     } else {
         format!("the existing releases above {to_tag} up to {from_tag} are blocked")
     };
     let next = if live.is_in_manual_mode(prefix) {
         "the next `deploy`"
-    } else if is_digest {
+    } else if rank.is_digest() {
         "the next push"
     } else if will_block {
         "the next new release"

@@ -7,6 +7,7 @@ use belay_api::{
 use belay_engine::{
     history,
     image::{ImageRef, Repository},
+    version::Rank,
 };
 
 use super::{
@@ -53,6 +54,8 @@ pub(super) struct FollowedImage {
     pub(super) role: Role,
     pub(super) live: Option<ImageRef>,
     pub(super) version: Result<HealthyVersion, Unhealthy>,
+    /// Where that version stands among those of its target.
+    pub(super) rank: Rank,
 }
 
 impl ContainerImage {
@@ -150,8 +153,10 @@ impl Installation {
         let live = LiveWorkload::from_object(workload, prefix);
         let release = healthy::choose_release(status, snapshot.releases.values());
         let has_pods = live.has_replicas() && live.replicas.wanted > 0;
+        let order = live.order(snapshot.releases.values(), prefix);
         if let Ok(release) = &release {
-            let advice = blocked::advise_range(&live, prefix, status, history::tag(release));
+            let written = order.ordinary_tag(history::tag(release));
+            let advice = blocked::advise_range(&live, prefix, status, written);
             self.notes.extend(advice.map(|advice| format!("{target}: {advice}")));
         }
 
@@ -174,6 +179,10 @@ impl Installation {
                 version: release
                     .clone()
                     .and_then(|release| healthy::container_version(release, &running.name)),
+                rank: release
+                    .as_ref()
+                    .map(|release| order.rank(history::tag(release), None))
+                    .unwrap_or_default(),
             });
 
             if let Ok(release) = &release

@@ -5,8 +5,6 @@
 
 use std::cmp::Ordering;
 
-use belay_render_rules::kept::compare;
-
 use super::{
     chart::{self, ChartContainer},
     healthy::{HealthyVersion, Unhealthy},
@@ -80,13 +78,9 @@ impl Installation {
             image.target().is_some() && image.container.rendered.as_ref() == Some(rendered)
         });
 
-        let text = |image: &ContainerImage| {
-            image.version().map(|version| version.image.to_string()).unwrap_or_default()
-        };
-        let lowest = originals.min_by(|left, right| {
-            let by_version = compare(&text(left), &text(right)).unwrap_or(Ordering::Equal);
-            left.role().cmp(&right.role()).then(by_version)
-        });
-        lowest?.followed.as_ref()
+        originals.filter_map(|image| image.followed.as_ref()).min_by(|left, right| {
+            let by_version = left.rank.compare(&right.rank).unwrap_or(Ordering::Equal);
+            left.role.cmp(&right.role).then(by_version)
+        })
     }
 }

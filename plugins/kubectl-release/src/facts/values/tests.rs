@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use belay_api::{Release, shell::ClusterFlags, target::TargetStatus};
-use belay_engine::{history, image::ImageRef};
+use belay_engine::{history, image::ImageRef, order::Order};
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -46,6 +46,8 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
             target: name.to_owned(),
             role: if name == "idle" { Role::WithoutPods } else { Role::WithPods },
             live: running.clone(),
+            rank: Order::default()
+                .rank_of_image(running.as_ref().and_then(ImageRef::tag).unwrap_or_default()),
             version: running
                 .map(|image| HealthyVersion { is_fixed_tag: image.tag() == Some("main"), image })
                 .ok_or(Unhealthy::Unproven),

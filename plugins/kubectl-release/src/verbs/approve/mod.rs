@@ -14,7 +14,7 @@ use belay_api::{
 use belay_engine::{
     advice::Suggestion,
     approval::{Approved, pinned_images},
-    history::{images, label, revision, tag},
+    history::{images, is_same_tag, label, revision, tag},
 };
 use clap::Args;
 
@@ -29,7 +29,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
-    facts::{chain::is_same_tag, plan::running_version},
+    facts::plan::running_version,
     print::Line,
     read::{Snapshot, SnapshotParts},
 };

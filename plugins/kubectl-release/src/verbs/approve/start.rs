@@ -9,16 +9,16 @@ use belay_api::{
     target::{CandidateStatus, Gate, StalledReason},
 };
 use belay_engine::{
-    annotations::Windows, history::last_activation, hold::stops_updates, plan::ClosedGate,
+    annotations::Windows,
+    history::{is_same_tag, last_activation},
+    hold::stops_updates,
+    plan::ClosedGate,
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use crate::{
-    facts::{
-        chain::is_same_tag,
-        plan::{gate_after_approval, running_release, running_version},
-    },
+    facts::plan::{gate_after_approval, running_release, running_version},
     read::Snapshot,
     verbs::{approval::gated_candidate, target::Target},
 };

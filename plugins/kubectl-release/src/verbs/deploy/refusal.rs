@@ -4,7 +4,6 @@ use belay_api::{NextStep, shell::quote};
 use belay_engine::{
     deploy::{Refusal, RefusalKind},
     history::tag,
-    version::Version,
 };
 use jiff::Timestamp;
 
@@ -84,13 +83,15 @@ fn steps_down(target: &Target, args: &DeployArgs, now: Timestamp) -> Vec<String>
         return vec![roll_back_to(&args.tag)];
     }
 
-    let wanted = Version::find(&args.tag);
-    let lower = target.snapshot.releases.values().filter_map(|release| {
-        let version = Version::find(tag(release))?;
-        let is_above = version.has_higher_numbers_than(wanted.as_ref()?);
-        (!is_above && is_reachable(tag(release))).then_some((version, tag(release)))
+    let releases = || target.snapshot.releases.values();
+    let order = target.live.order(releases(), &target.prefix);
+    let wanted = order.rank_of_image(&args.tag).version;
+    let lower = releases().filter_map(|release| {
+        let rank = order.rank(tag(release), None);
+        let is_above = rank.version.as_ref()?.has_higher_numbers_than(wanted.as_ref()?);
+        (!is_above && is_reachable(tag(release))).then_some((rank, tag(release)))
     });
-    match lower.max() {
+    match lower.max_by(|(left, _), (right, _)| left.total_cmp(right)) {
         Some((_, base)) => vec![
             format!("first go below it: {} --hold --wait", roll_back_to(base)),
             format!("and then up: {}", forced_command(target, args)),

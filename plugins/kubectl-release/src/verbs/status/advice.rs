@@ -110,7 +110,7 @@ impl TargetView<'_> {
             lines.extend(versions_at_gates(&self.status).map(|version| version.line));
         }
 
-        let outside = outside_range(&self.status, self.live.as_ref(), &self.prefix);
+        let outside = outside_range(&self.status, &self.order());
         lines.extend(outside.map(|version| version.line));
         lines
     }

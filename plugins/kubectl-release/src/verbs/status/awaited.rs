@@ -16,9 +16,10 @@ use belay_api::{
 use belay_engine::{
     annotations::Source,
     digests::Digests,
-    history::{self, has_finished_rollout, images, must_roll_back, open_activation},
+    history::{self, has_finished_rollout, images, is_same_tag, must_roll_back, open_activation},
     image::ImageRef,
-    version::{TagPattern, VersionId},
+    order::Order,
+    version::VersionId,
 };
 use kube::ResourceExt as _;
 use tokio::time::Instant;
@@ -31,7 +32,6 @@ use crate::{
     Error,
     facts::{
         arrival::{Arrival, WorkloadState, describe_without_replicas},
-        chain::is_same_tag,
         history::image_tag,
         obstacle::{note_message, selected_candidate},
         summary::TargetSummary,
@@ -75,8 +75,8 @@ pub(super) struct AwaitedVersion {
     is_fixed_tag: bool,
     is_in_group: bool,
     has_range: bool,
-    /// The target's `tag-pattern`, by which its tags are ordered.
-    pattern: TagPattern,
+    /// The order of the target's versions at the last reading.
+    order: Order,
     prefix: AnnotationPrefix,
     /// Whether the version has run, or has been the fixed tag's digest, during this wait.
     was_seen: bool,
@@ -149,14 +149,12 @@ impl AwaitedVersion {
             )));
         }
 
-        let pattern = view.annotation(AnnotationKey::TagPattern).and_then(|text| text.parse().ok());
         Ok(Some(Self {
             text,
             ends_when_rolled_out: args.until == Some(Until::RolledOut),
             is_fixed_tag: fixed_tag.is_some(),
             is_in_group: view.annotation(AnnotationKey::Group).is_some(),
             has_range: view.annotation(AnnotationKey::Range).is_some(),
-            pattern: pattern.unwrap_or_default(),
             prefix: view.prefix.clone(),
             ..Self::default()
         }))
@@ -186,6 +184,7 @@ impl AwaitedVersion {
             deadline,
         };
 
+        self.order = view.order();
         let releases: Vec<_> = snapshot.releases.values().collect();
         let mut others = Vec::new();
         for member in snapshot.group.iter().flat_map(|group| group.members.items()) {
@@ -402,8 +401,7 @@ impl AwaitedVersion {
         running: &str,
     ) -> Replacement {
         let version = release.map_or(&*self.text, history::tag);
-        let published = None;
-        let rank = |tag| VersionId::from(tag).rank(&self.pattern, published);
+        let rank = |tag| self.order.rank(tag, None);
         // Digests have no order, so no version is higher than one.
         let is_higher = |tag| !version.starts_with("sha256:") && rank(tag).is_above(&rank(version));
         if self.was_seen || is_higher(running) {

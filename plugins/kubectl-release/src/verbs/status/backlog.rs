@@ -101,7 +101,9 @@ pub(crate) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) ->
     {
         versions.push(NewerVersion { gate: gated.gate, tag: gated.tag, message: stuck.line });
     }
-    versions.extend(outside_range(status, listed.live(), &prefix).map(NewerVersion::from));
+    // The list reads no Releases.
+    let order = listed.live().map(|live| live.order([], &prefix)).unwrap_or_default();
+    versions.extend(outside_range(status, &order).map(NewerVersion::from));
     versions
 }
 

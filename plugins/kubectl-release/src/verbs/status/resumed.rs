@@ -7,10 +7,10 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{Gate, StalledReason, TargetStatus},
 };
-use belay_engine::history::{activations, tag};
+use belay_engine::history::{activations, is_same_tag, tag};
 
 use super::view::TargetView;
-use crate::{Cluster, facts::chain::is_same_tag, verbs::resume::allowed_run};
+use crate::{Cluster, verbs::resume::allowed_run};
 
 impl TargetView<'_> {
     /// Whether the status still reports something that `resume` has already lifted.

@@ -1,6 +1,7 @@
 //! One target as `status` sees it. The modules beside this one add a method for each of its lines.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::TargetStatus};
+use belay_engine::order::Order;
 
 use crate::{
     facts::{
@@ -42,6 +43,10 @@ impl<'s> TargetView<'s> {
 
     pub(super) fn releases(&self) -> Vec<&Release> {
         self.snapshot.releases.values().collect()
+    }
+
+    pub(super) fn order(&self) -> Order {
+        self.live.as_ref().map(|live| live.order(self.releases(), &self.prefix)).unwrap_or_default()
     }
 
     pub(super) fn first_followed_container(&self) -> Option<&LiveContainer> {

@@ -42,8 +42,12 @@ impl PageInputs<'_> {
         let links =
             VersionLinks::new(self.source().as_ref(), self.snapshot.releases.values().collect());
         let active_tag = running_release(self.snapshot).map(tag);
+        let order = self
+            .live
+            .as_ref()
+            .map(|live| live.order(self.snapshot.releases.values(), &self.prefix));
         let out_of_range =
-            outside_range(status, self.live.as_ref(), &self.prefix).map(|version| version.tag);
+            outside_range(status, &order.unwrap_or_default()).map(|version| version.tag);
 
         let mut versions = Vec::new();
         for candidate in &status.candidates {

@@ -3,40 +3,60 @@
 //! Versions decide where both tags have one for the same *product*, which is the name before the
 //! version: `cli` in `cli-v3.0.0`. So a fix 1.4.1 that is published after 2.0.0 is still below it.
 //! Otherwise the publication times decide.
+//!
+//! A tag's text does not show that a person has chosen it. So ask [`Order`](crate::order::Order)
+//! for the rank of any tag that may have run.
 
 use std::cmp::Ordering;
 
 use jiff::Timestamp;
 
-use super::{TagPattern, Version, VersionId};
+use super::{TagPattern, Version, VersionId, suffix::may_have_commit};
 
 /// A release's sort key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rank {
-    /// The version, if the tag has one.
+    pub kind: TagKind,
+    /// The version that the tag has, or that it counts as.
     pub version: Option<Version>,
     /// The publication time, if known.
     pub published: Option<Timestamp>,
-    /// The whole [`VersionId`], if it names a digest of a fixed tag. Such a release is neither
-    /// above nor below any other.
-    pub digest: Option<String>,
 }
 
-impl VersionId {
-    /// Returns its place in the order of releases. A digest is neither above nor below any other.
-    pub fn rank(&self, pattern: &TagPattern, published: Option<Timestamp>) -> Rank {
-        if self.is_digest() {
-            return Rank { digest: Some(self.as_str().to_owned()), ..Rank::default() };
-        }
-
-        let version = pattern.version_of(self.as_str()).and_then(Version::find);
-        Rank { version, published, digest: None }
-    }
+/// What a tag names.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum TagKind {
+    Version,
+    Commit,
+    /// One digest of a fixed tag. It is neither above nor below any other release.
+    Digest(VersionId),
+    /// A person has chosen it at this time, and it counts as another tag. It stands just above that
+    /// version, or just below it if it is a preview.
+    Choice {
+        time: Timestamp,
+        is_preview: bool,
+    },
+    /// Anything else, such as `latest`.
+    #[default]
+    Name,
 }
 
 impl Rank {
+    /// Classifies a tag in which the caller has found this version.
+    pub fn new(tag: &str, version: Option<Version>, published: Option<Timestamp>) -> Self {
+        let id = VersionId::from(tag);
+        let kind = match version {
+            _ if id.is_digest() => return Self { kind: TagKind::Digest(id), ..Self::default() },
+            Some(_) => TagKind::Version,
+            None if may_have_commit(tag) => TagKind::Commit,
+            None => TagKind::Name,
+        };
+        Self { kind, version, published }
+    }
+
     pub fn from_tag(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
-        VersionId::from(tag).rank(pattern, published)
+        let version = pattern.version_of(tag).and_then(Version::find);
+        Self::new(tag, version, published).without_commit(pattern)
     }
 
     /// Returns the rank of a tag without a publication time, so only its version can order it.
@@ -57,9 +77,20 @@ impl Rank {
     /// Compares by version, or else by publication time. Returns `None` if neither is possible.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match self.comparable_versions(other) {
-            Some((version, other_version)) => Some(version.cmp(other_version)),
+            Some(_) => Some(self.place().cmp(&other.place())),
             None => Some(self.published?.cmp(&other.published?)),
         }
+    }
+
+    /// A release stands at its version, and then at the time of its choice. A preview stands below
+    /// all else with its numbers, because any build of that release replaces it.
+    fn place(&self) -> Option<impl Ord> {
+        let version = self.version.as_ref()?;
+        let (time, is_preview) = match self.kind {
+            TagKind::Choice { time, is_preview } => (Some(time), is_preview),
+            _ => (None, false),
+        };
+        Some((&version.numbers, !is_preview || version.is_prerelease(), version, time))
     }
 
     /// Whether the order of two versions is only a guess, as with two commits, and they were
@@ -79,12 +110,17 @@ impl Rank {
         self.version.is_none() && self.published.is_none()
     }
 
+    pub fn is_digest(&self) -> bool {
+        matches!(self.kind, TagKind::Digest(_))
+    }
+
     /// Drops a version that is only a commit without letters, as in `sha-8123456`, unless a
     /// publication time can confirm its order.
     #[must_use]
-    pub fn without_commit(mut self, pattern: &TagPattern) -> Self {
-        if self.published.is_none() {
-            self.version.take_if(|version| version.is_only_a_commit(pattern));
+    pub fn without_commit(self, pattern: &TagPattern) -> Self {
+        let is_commit = self.version.as_ref().is_some_and(|own| own.is_only_a_commit(pattern));
+        if is_commit && self.published.is_none() {
+            return Self { kind: TagKind::Commit, ..Self::default() };
         }
         self
     }
@@ -104,8 +140,8 @@ impl Rank {
     /// leaving a digest of a fixed tag, and leaving a release that has a publication time for one
     /// that cannot be compared with it.
     pub fn is_downgrade_from(&self, current: &Self) -> bool {
-        if current.digest.is_some() {
-            return self.digest != current.digest;
+        if current.is_digest() {
+            return self.kind != current.kind;
         }
 
         let loses_version =
@@ -117,7 +153,7 @@ impl Rank {
     /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and
     /// releases with a version sort above those without.
     pub fn total_cmp(&self, other: &Self) -> Ordering {
-        self.version.cmp(&other.version).then_with(|| self.published.cmp(&other.published))
+        self.place().cmp(&other.place()).then_with(|| self.published.cmp(&other.published))
     }
 }
 
@@ -128,11 +164,8 @@ mod tests {
     use super::*;
 
     fn rank(version: &str, published: Option<i64>) -> Rank {
-        Rank {
-            version: Version::find(version),
-            published: published.map(|second| Timestamp::from_second(second).unwrap()),
-            digest: None,
-        }
+        let published = published.map(|second| Timestamp::from_second(second).unwrap());
+        Rank::from_tag(version, &TagPattern::default(), published)
     }
 
     #[rstest]

@@ -6,7 +6,7 @@
 use crate::version::{TagParts, TagPattern, Version};
 
 /// The version that a tag has, whatever other tags look like. A commit has none.
-pub(crate) fn version_of(tag: &str, pattern: &TagPattern) -> Option<Version> {
+pub fn version_of(tag: &str, pattern: &TagPattern) -> Option<Version> {
     let version = Version::find(version_text(tag, pattern))?;
     if version.is_only_a_commit(pattern) { None } else { Some(version) }
 }
@@ -14,20 +14,16 @@ pub(crate) fn version_of(tag: &str, pattern: &TagPattern) -> Option<Version> {
 /// The version in the tag `chosen`, which is to replace the tag `running`. Its numbers count if it
 /// has the form of `running`, is a plain dotted version, or contains a dotted version that is
 /// numbered like `running`.
-pub(crate) fn version_in_choice(
-    chosen: &str,
-    running: &str,
-    pattern: &TagPattern,
-) -> Option<Version> {
+pub fn version_in_choice(chosen: &str, running: &str, pattern: &TagPattern) -> Option<Version> {
     let text = version_text(chosen, pattern);
     let parts = TagParts::parse(text)?;
     let own = version_of(chosen, pattern);
-    let starts_tag = parts.product().is_empty() && parts.numbers.contains('.');
+    let starts_tag = starts_with_version(chosen, pattern);
     if (starts_tag && parts.suffix.is_empty()) || has_form_of(chosen, running, pattern) {
         return own;
     }
 
-    let running_parts = TagParts::parse(version_text(running, pattern));
+    let running_parts = version_parts(running, pattern);
     let Some((running_parts, running)) = running_parts.zip(version_of(running, pattern)) else {
         return own.filter(|_| starts_tag);
     };
@@ -48,11 +44,8 @@ pub(crate) fn version_in_choice(
 }
 
 /// Whether two tags differ only in the values of their numbers, or in a prerelease.
-pub(crate) fn has_form_of(tag: &str, other: &str, pattern: &TagPattern) -> bool {
-    let parse = |tag| {
-        let parts = TagParts::parse(version_text(tag, pattern))?;
-        Some((parts, version_of(tag, pattern)?))
-    };
+pub fn has_form_of(tag: &str, other: &str, pattern: &TagPattern) -> bool {
+    let parse = |tag| version_parts(tag, pattern).zip(version_of(tag, pattern));
     let Some(((parts, version), (other_parts, other))) = parse(tag).zip(parse(other)) else {
         return false;
     };
@@ -62,6 +55,16 @@ pub(crate) fn has_form_of(tag: &str, other: &str, pattern: &TagPattern) -> bool 
         && parts.is_dotted() == other_parts.is_dotted()
         && !version.differs_by_date(&other)
         && suffix(&version) == suffix(&other)
+}
+
+/// Whether a tag starts with a dotted version, as `2.7.0-r4` does, and `517-fix` does not.
+pub fn starts_with_version(tag: &str, pattern: &TagPattern) -> bool {
+    version_parts(tag, pattern)
+        .is_some_and(|parts| parts.product().is_empty() && parts.numbers.contains('.'))
+}
+
+fn version_parts<'t>(tag: &'t str, pattern: &TagPattern) -> Option<TagParts<'t>> {
+    TagParts::parse(version_text(tag, pattern))
 }
 
 /// The part of a tag that holds its version. A chosen tag need not match the target's pattern.

@@ -4,12 +4,10 @@ use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::numbers::version_of;
 use crate::{
     annotations::annotation,
-    history::{activations, last_activation},
-    selection::RunningImage,
-    version::{Rank, TagParts, TagPattern, Version, VersionId},
+    release::{activations, last_activation},
+    version::{TagKind, TagParts, Version, VersionId},
 };
 
 /// Records that a person has chosen a Release, for one run.
@@ -28,14 +26,14 @@ pub struct Chosen {
     /// Set if the tag is not of the kind that the target follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counts_as: Option<OrdinaryTags>,
-    /// The highest version that a rollback from this one blocks too. See [`crate::block::Block`].
+    /// The highest version that a rollback from this one blocks too.
     pub blocks_up_to: VersionId,
     /// Whether the version that it counts as had been released. Belay 0.3.0 did not record that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<OrdinaryRelease>,
-    /// The version that Belay 0.3.0 counted it as by mistake. `counts_as` is corrected then.
+    /// The tags that an earlier Belay counted it as by mistake. `counts_as` is corrected then.
     #[serde(skip)]
-    pub(crate) miscounted_as: Option<Version>,
+    pub miscounted_as: Option<OrdinaryTags>,
 }
 
 /// Whether 1.5.0 existed when a person chose a tag such as `1.5.0-pr12`.
@@ -51,12 +49,16 @@ pub enum OrdinaryRelease {
 
 /// The tags that a chosen version would have if it were an ordinary release. If `1.4.2-hotfix`
 /// replaces `1.4.1-alpine`, Belay looks for updates as if `1.4.2-alpine` ran.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OrdinaryTags {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_tag: Option<String>,
     pub image_tag: String,
+    /// Set if the version has more numbers than the tag that it replaced. This is `image_tag` with
+    /// only as many as that had.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shorter_tag: Option<String>,
 }
 
 impl Chosen {
@@ -70,7 +72,7 @@ impl Chosen {
         (last_activation(release)?.ordinal == chosen.ordinal).then_some(chosen)
     }
 
-    pub(crate) fn to_annotation(&self) -> String {
+    pub fn to_annotation(&self) -> String {
         // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
@@ -81,63 +83,55 @@ impl Chosen {
     }
 
     /// Whether the record applies. If the Release has run before, it does only from its next run.
-    pub(crate) fn applies_to(&self, release: &Release) -> bool {
+    pub(super) fn applies_to(&self, release: &Release) -> bool {
         activations(release).is_empty() || self.run(release).is_some()
     }
 
     /// Whether the release that it counts as did not exist yet.
-    pub(crate) fn is_preview(&self) -> bool {
+    pub fn is_preview(&self) -> bool {
         self.release == Some(OrdinaryRelease::Missing)
     }
 
-    /// Where a tag of another kind sorts: above the version that it counts as and above earlier
-    /// choices, but below the next patch. For that, the request's time becomes one more number. A
-    /// preview sorts below its release instead.
-    pub(crate) fn rank(&self, pattern: &TagPattern) -> Option<Rank> {
-        let tag = self.counts_as.as_ref()?.tag();
-        let Some(counted) = version_of(tag, pattern) else { return Some(Rank::default()) };
-
-        let TagParts { prefix, numbers, suffix } =
-            TagParts::parse(pattern.version_of(tag).unwrap_or(tag))?;
-        let stage = if counted.is_prerelease() {
-            suffix
-        } else if self.is_preview() {
-            "-alpha"
-        } else {
-            ""
-        };
-        let version = Version::find(&format!("{prefix}{numbers}{stage}.{}", self.time.as_second()));
-        Some(Rank { version, ..Rank::default() })
+    /// Returns `None` if the chosen tag stands for itself.
+    pub(super) fn kind(&self) -> Option<TagKind> {
+        let kind = TagKind::Choice { time: self.time, is_preview: self.is_preview() };
+        self.counts_as.is_some().then_some(kind)
     }
 }
 
 impl OrdinaryTags {
-    /// The running tags, with the numbers of the chosen version if that has any.
-    pub(crate) fn new(running: RunningImage<'_>, chosen: Option<&Version>) -> Self {
-        let renumber = |tag: &str| match (TagParts::parse(tag), chosen) {
-            (Some(TagParts { prefix, numbers, suffix }), Some(chosen)) => {
-                let count = numbers.split(['.', '-']).count();
-                let numbers: Vec<_> =
-                    (0..count).map(|index| chosen.number(index).to_string()).collect();
-                format!("{prefix}{}{suffix}", numbers.join("."))
-            }
-            (None, Some(chosen)) => {
-                format!("{}.{}.{}", chosen.number(0), chosen.number(1), chosen.number(2))
-            }
-            (_, None) => tag.to_owned(),
-        };
+    pub fn of_image(image_tag: &str) -> Self {
+        Self { image_tag: image_tag.to_owned(), ..Self::default() }
+    }
+
+    /// These tags with the numbers of `version`, which is in the tag `chosen`. None of its numbers
+    /// is lost, even if these tags have fewer.
+    #[must_use]
+    pub fn with_numbers_of(&self, version: &Version, chosen: &str) -> Self {
+        let parts =
+            TagParts::parse(chosen).filter(|parts| parts.version().as_ref() == Some(version));
+        let count = parts.map_or(0, |parts| parts.count());
+
+        let image_tag = renumber(&self.image_tag, version, count);
+        let shorter_tag = renumber(&self.image_tag, version, 0);
         Self {
-            release_tag: running.release_tag.map(renumber),
-            image_tag: renumber(running.image_tag.unwrap_or("latest")),
+            release_tag: self.release_tag.as_ref().map(|tag| renumber(tag, version, count)),
+            shorter_tag: (shorter_tag != image_tag).then_some(shorter_tag),
+            image_tag,
         }
     }
 
     /// The release's tag, or else the image's.
-    pub(crate) fn tag(&self) -> &str {
+    pub fn tag(&self) -> &str {
         self.release_tag.as_ref().unwrap_or(&self.image_tag)
     }
+}
 
-    pub(crate) fn as_running(&self) -> RunningImage<'_> {
-        RunningImage { release_tag: self.release_tag.as_deref(), image_tag: Some(&self.image_tag) }
-    }
+/// Puts the numbers of `version` into a tag: as many as the tag has, but at least `count`.
+pub(super) fn renumber(tag: &str, version: &Version, count: usize) -> String {
+    let plain = TagParts { prefix: "", numbers: "0.0.0", suffix: "" };
+    let parts = TagParts::parse(tag).unwrap_or(plain);
+    let numbers: Vec<_> =
+        (0..count.max(parts.count())).map(|index| version.number(index).to_string()).collect();
+    format!("{}{}{}", parts.prefix, numbers.join("."), parts.suffix)
 }

@@ -1,0 +1,55 @@
+//! The parts of a Release that all three programs read. A missing status reads as an empty one.
+
+use belay_api::{
+    Release,
+    release::{Activation, ContainerImage, Revision},
+};
+
+use crate::version::APPLICATION_REVISION;
+
+/// The type of a revision that was recorded from the running image, because no published release
+/// matched that image.
+pub const FROM_IMAGE: &str = "container_image";
+
+pub fn name(release: &Release) -> &str {
+    release.metadata.name.as_deref().unwrap_or_default()
+}
+
+/// The revision `application`, or else the first revision. A revision is one artifact of a Release,
+/// such as an image, a commit or a chart. The operator calls the one that it creates `application`.
+pub fn revision(release: &Release) -> Option<&Revision> {
+    let revisions = &release.config().revisions;
+    revisions.iter().find(|revision| revision.name == APPLICATION_REVISION).or(revisions.first())
+}
+
+pub fn tag(release: &Release) -> &str {
+    revision(release).map(|revision| revision.id.as_str()).unwrap_or_default()
+}
+
+pub fn images(release: &Release) -> &[ContainerImage] {
+    release.status.as_ref().map(|status| status.images.as_slice()).unwrap_or_default()
+}
+
+/// The image that Belay asked for in the first followed container.
+pub fn first_image(release: &Release) -> Option<&str> {
+    images(release).first().map(|image| image.asked.as_str())
+}
+
+pub fn activations(release: &Release) -> &[Activation] {
+    release.status.as_ref().map(|status| status.activations.as_slice()).unwrap_or_default()
+}
+
+/// Whether the Release's tag is that of its image, and not that of a release on GitHub.
+pub fn is_named_after_image(release: &Release) -> bool {
+    let revisions = &release.config().revisions;
+    revisions.iter().any(|revision| revision.type_.as_deref() == Some(FROM_IMAGE))
+}
+
+pub fn last_activation(release: &Release) -> Option<&Activation> {
+    activations(release).last()
+}
+
+/// The name of the Release that was active before this one's first run.
+pub fn previous_release(release: &Release) -> Option<&str> {
+    Some(&release.status.as_ref()?.previous_release.as_ref()?.release_ref.name)
+}
