@@ -10,9 +10,10 @@ use std::{
 use reqwest::Url;
 
 use super::{
-    CloudIdentity, DnsLookup, HostPolicy, HostRefusal, Patience, RegistryError, RequestKind,
-    cache::ContentCache, identity::CloudTokens, login_check::LoginChecks,
-    resolver::checked_client_builder, sessions::Sessions, throttles::Throttles,
+    AllowedHost, CloudIdentity, DnsLookup, HostPolicy, HostRefusal, Patience, RegistryError,
+    RequestKind, cache::ContentCache, identity::CloudTokens, login_check::LoginChecks,
+    proxy_check::ProxyCheck, resolver::checked_client_builder, sessions::Sessions,
+    throttles::Throttles,
 };
 use crate::support::{
     clock::Clock,
@@ -74,6 +75,10 @@ pub struct Registry {
     pub(super) clock: Clock,
     pub(super) patience: Option<Patience>,
     pub(super) login_checks: LoginChecks,
+    /// Set if a person waits, and has a proxy.
+    pub(super) proxy_check: Option<ProxyCheck>,
+    /// The listed hosts that have been asked.
+    used_hosts: Mutex<Vec<AllowedHost>>,
 }
 
 impl Registry {
@@ -107,7 +112,22 @@ impl Registry {
             clock: settings.clock,
             patience: settings.patience,
             login_checks: LoginChecks::default(),
+            proxy_check: settings.patience.and(settings.proxy).map(ProxyCheck::new),
+            used_hosts: Mutex::default(),
         })
+    }
+
+    /// Returns those of the policy's listed hosts that the requests so far have gone to.
+    pub fn used_hosts(&self) -> Vec<AllowedHost> {
+        self.used_hosts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn record_use(&self, url: &Url) {
+        let Some(listed) = self.hosts.find_listed(url) else { return };
+        let mut used = self.used_hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        if !used.contains(listed) {
+            used.push(listed.clone());
+        }
     }
 
     /// Returns the base URL of the registry `HOST[:PORT]`, if the host policy allows it. `kind` is

@@ -74,6 +74,9 @@ pub enum RegistryError {
         #[source]
         source: reqwest::Error,
     },
+    /// A person's proxy has refused its password, in this request or in an earlier one.
+    #[error("the proxy has refused the password")]
+    ProxyRefusedPassword,
     /// The responses did not arrive in time.
     #[error("ask {host}: no whole answer within {seconds} s")]
     Deadline {
@@ -144,7 +147,10 @@ impl RegistryError {
             Self::Denied { .. } | Self::RealmRefused { .. } | Self::NotAllowed { .. } => true,
             Self::Upstream { status, .. } => *status == 404,
             Self::Unreadable { problem, .. } => *problem != ResponseProblem::TooLarge,
-            Self::Throttled { .. } | Self::Transport { .. } | Self::Deadline { .. } => false,
+            Self::Throttled { .. }
+            | Self::Transport { .. }
+            | Self::ProxyRefusedPassword
+            | Self::Deadline { .. } => false,
         }
     }
 
@@ -156,7 +162,7 @@ impl RegistryError {
             Self::RealmRefused { .. } => "realm",
             Self::NotAllowed { .. } => "not-allowed",
             Self::Upstream { .. } => "upstream",
-            Self::Transport { .. } => "transport",
+            Self::Transport { .. } | Self::ProxyRefusedPassword => "transport",
             Self::Deadline { .. } => "deadline",
             Self::Unreadable { .. } => "unreadable",
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, StatusCode, header};
+use http::{HeaderMap, Method, StatusCode, header};
 use jiff::Timestamp;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
@@ -126,6 +126,7 @@ impl Registry {
         if let Err(refusal) = self.hosts.check_registry_request(&request.url, kind) {
             return Err(RegistryError::NotAllowed { host, kind, refusal });
         }
+        self.record_use(&request.url);
 
         let bucket = Bucket { host: host.clone(), credential_id: request.access.credential_id };
         let is_anonymous = bucket.credential_id.is_none();
@@ -162,7 +163,7 @@ impl Registry {
             }
 
             let sent = Instant::now();
-            let reply = within(self.timeout, &host, self.send(request, &host)).await?;
+            let reply = self.send_in_time(request, &host).await?;
             let now = self.clock.now();
             let Some(throttling) = Throttling::in_reply(&reply, now) else {
                 if let Some(pace) = pace {
@@ -171,7 +172,9 @@ impl Registry {
                 return Ok(reply);
             };
 
-            let requested_wait = throttling.requested_wait;
+            // Pulls come back one by one, so the operator asks again long before the window ends.
+            let window = self.patience.and_then(|_| used_up_window(&reply.headers));
+            let requested_wait = throttling.requested_wait.or(window);
             let is_repeated = if let Some(patience) = self.patience {
                 let pace = self.throttles().start_pace(&bucket, paced_scope, Tempo::PERSON);
                 pause_for_person(&pace, patience, request, sent, requested_wait)
@@ -191,6 +194,18 @@ impl Registry {
             if !is_repeated {
                 return Err(throttled(until, true));
             }
+        }
+    }
+
+    async fn send_in_time(
+        &self,
+        request: &RegistryRequest<'_>,
+        host: &str,
+    ) -> Result<Reply, RegistryError> {
+        let sending = Box::pin(within(self.timeout, host, self.send(request, host)));
+        match &self.proxy_check {
+            Some(check) => check.send(&request.url, sending).await,
+            None => sending.await,
         }
     }
 
@@ -261,6 +276,14 @@ impl Registry {
             RegistryAuth::Anonymous => builder,
         }
     }
+}
+
+/// Returns the time over which a limit counts, if nothing of it is left. Docker Hub names no delay,
+/// but says `RateLimit-Remaining: 0;w=21600`.
+fn used_up_window(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get("ratelimit-remaining")?.to_str().ok()?;
+    let seconds = retry_after::parse_unsigned(text.replace(' ', "").strip_prefix("0;w=")?)?;
+    Some(Duration::from_secs(seconds).clamp(retry_after::MIN_DELAY, retry_after::MAX_DELAY))
 }
 
 /// Whether an open connection has ended before the response began.

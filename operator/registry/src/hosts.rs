@@ -267,6 +267,13 @@ impl HostPolicy {
         contains_endpoint(&self.allowed, url)
     }
 
+    /// Returns the listed host that allows a request to this URL.
+    pub(crate) fn find_listed(&self, url: &Url) -> Option<&AllowedHost> {
+        let Endpoint { host, port } = Endpoint::from_url(url)?;
+        let mut listed = self.allowed.iter().filter(|allowed| allowed.is_endpoint(&host, port));
+        listed.find(|allowed| allowed.allows_http || url.scheme() == "https")
+    }
+
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
         let url = format!("http://{registry}").parse::<Url>().ok();

@@ -73,7 +73,7 @@ impl JsonServer {
     }
 }
 
-fn acceptor(certificate: &str, key: &str) -> io::Result<TlsAcceptor> {
+pub(crate) fn acceptor(certificate: &str, key: &str) -> io::Result<TlsAcceptor> {
     let certificate =
         CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(io::Error::other)?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(io::Error::other)?;

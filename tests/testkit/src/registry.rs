@@ -208,7 +208,18 @@ impl Registry {
         repository: &str,
         login: Option<(&str, &str)>,
     ) -> std::io::Result<Front> {
-        Front::start(format!("http://{}/v2/{repository}", self.host), login).await
+        Front::start(format!("http://{}/v2/{repository}", self.host), login, None).await
+    }
+
+    /// Like [`Registry::front`], but with TLS and this certificate.
+    pub async fn front_with_tls(
+        &self,
+        repository: &str,
+        login: (&str, &str),
+        serving: &crate::cluster::pki::Identified,
+    ) -> std::io::Result<Front> {
+        let url = format!("http://{}/v2/{repository}", self.host);
+        Front::start(url, Some(login), Some(serving)).await
     }
 
     /// Pushes a Linux image and returns its digest. `config` has its entrypoint, user and so on.

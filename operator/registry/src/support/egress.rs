@@ -35,11 +35,15 @@ impl<'a> ProxyLogin<'a> {
     }
 }
 
-/// An HTTP proxy.
+/// Returns the URL of the proxy for a destination, or `None` if that is reached directly.
+type Route = Arc<dyn Fn(&Url) -> Option<Url> + Send + Sync>;
+
+/// An HTTP or SOCKS proxy.
 #[derive(Clone)]
 pub struct Proxy {
     /// Its host name. There are two if plain HTTP has a proxy of its own.
     pub hosts: Vec<String>,
+    route: Route,
     inner: reqwest::Proxy,
 }
 
@@ -49,14 +53,26 @@ impl Proxy {
     pub fn new(url: &Url, direct: &[String], login: Option<ProxyLogin<'_>>) -> Self {
         let proxy = url.clone();
         let direct = direct.join(",");
-        let mut inner = reqwest::Proxy::custom(move |destination| {
+        let hosts = vec![url.host_str().unwrap_or_default().to_owned()];
+        let mut this = Self::from_route(hosts, move |destination| {
             if is_direct(destination, &direct) { None } else { Some(proxy.clone()) }
         });
         if let Some(ProxyLogin { user, password }) = login {
-            inner = inner.basic_auth(user, password);
+            this.inner = this.inner.basic_auth(user, password);
         }
+        this
+    }
 
-        Self { hosts: vec![url.host_str().unwrap_or_default().to_owned()], inner }
+    fn from_route(
+        hosts: Vec<String>,
+        route: impl Fn(&Url) -> Option<Url> + Clone + Send + Sync + 'static,
+    ) -> Self {
+        Self { hosts, route: Arc::new(route.clone()), inner: reqwest::Proxy::custom(route) }
+    }
+
+    /// Whether a request to `destination` sends a password from the proxy's URL.
+    pub(crate) fn gets_password_for(&self, destination: &Url) -> bool {
+        (self.route)(destination).is_some_and(|proxy| proxy.password().is_some())
     }
 
     /// Reads a person's proxy from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. As in Go, this
@@ -71,8 +87,10 @@ impl Proxy {
         };
         let read_url = |name: &'static str| {
             let Some(address) = variable(name) else { return Ok(None) };
-            let scheme = if address.contains("://") { "" } else { "http://" };
-            let url = format!("{scheme}{address}").parse::<Url>();
+            let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
+            // Go lets a SOCKS proxy resolve names, which reqwest does only for `socks5h`.
+            let scheme = if scheme.eq_ignore_ascii_case("socks5") { "socks5h" } else { scheme };
+            let url = format!("{scheme}://{rest}").parse::<Url>();
             url.map(Some).map_err(|error| InvalidProxy { name, why: error.to_string() })
         };
 
@@ -87,11 +105,10 @@ impl Proxy {
 
         let listed = variable("NO_PROXY").map_or("", String::as_str);
         let direct = format!("{listed},localhost,127.0.0.0/8,::1");
-        let inner = reqwest::Proxy::custom(move |destination| {
+        Ok(Some(Self::from_route(hosts, move |destination| {
             let proxy = if destination.scheme() == "http" { &for_http } else { &for_https };
             if is_direct(destination, &direct) { None } else { proxy.clone() }
-        });
-        Ok(Some(Self { hosts, inner }))
+        })))
     }
 }
 

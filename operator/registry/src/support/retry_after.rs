@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::clock::between;
 
 /// The minimum delay. Some registries ask for microseconds.
-const MIN_DELAY: Duration = Duration::from_secs(1);
+pub const MIN_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay. A server that asks for more is retried after this long.
 pub const MAX_DELAY: Duration = Duration::from_hours(24);
 /// How much of a response body is searched for a delay.

@@ -14,7 +14,11 @@ use data_encoding::BASE64;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;
 
-use crate::server::{self, Server};
+use crate::{
+    cluster::pki::Identified,
+    https::acceptor,
+    server::{self, Server},
+};
 
 /// A running proxy. Dropping it stops it.
 #[derive(Debug)]
@@ -39,6 +43,7 @@ impl Front {
     pub(super) async fn start(
         repository_url: String,
         login: Option<(&str, &str)>,
+        serving: Option<&Identified>,
     ) -> io::Result<Self> {
         let authorization = login.map(|(user, password)| {
             format!("Basic {}", BASE64.encode(format!("{user}:{password}").as_bytes()))
@@ -52,10 +57,20 @@ impl Front {
             next_page: Mutex::default(),
         });
 
+        let tls =
+            serving.map(|serving| acceptor(&serving.certificate, &serving.key)).transpose()?;
         let shared = state.clone();
         let server = Server::start(move |stream| {
             let state = shared.clone();
-            server::http(stream, move |request| state.clone().forward(request))
+            let tls = tls.clone();
+            let answer = move |request| state.clone().forward(request);
+            async move {
+                let Some(tls) = tls else { return server::http(stream, answer).await };
+                // A client that does not trust the certificate aborts the handshake.
+                if let Ok(stream) = tls.accept(stream).await {
+                    server::http(stream, answer).await;
+                }
+            }
         })
         .await?;
         Ok(Self { host: server.address.to_string(), state, _server: server })
