@@ -16,7 +16,7 @@ use belay_adapters::{
     },
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
-use belay_connect::error_chain;
+use belay_connect::{error_chain, is_unknown_authority};
 use belay_engine::{
     observed::{Fact, ImageAnswer, ImageDetails},
     placement::NodePlatform,
@@ -83,6 +83,16 @@ impl PullIdentity {
     }
 }
 
+/// Describes a failed request to a registry.
+pub(crate) fn describe_failure(error: &dyn std::error::Error) -> String {
+    let message = error_chain(error);
+    if is_unknown_authority(error) {
+        format!("{message}; name the registry's authority in the chart's registry.caSecret")
+    } else {
+        message
+    }
+}
+
 /// Logs why a host was refused. The reason is kept out of the status, because it would tell a
 /// tenant about the operator's network.
 pub(crate) fn log_refused_host(host: &str, why: &HostRefusal) {
@@ -120,7 +130,7 @@ impl ImageChecker {
         match answer {
             Ok(answer) => Fact::known(answer, now),
             Err(error) => {
-                Fact::Unknown { reason: clip(&error_chain(&error), ITEM_MESSAGE), read: now }
+                Fact::Unknown { reason: clip(&describe_failure(&error), ITEM_MESSAGE), read: now }
             }
         }
     }

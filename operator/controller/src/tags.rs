@@ -33,7 +33,7 @@ use tokio::{
 pub(crate) use self::subscriptions::TagRequest;
 use self::subscriptions::{DueRequests, Subscriptions};
 use crate::{
-    images::{ImageChecker, PullIdentity, log_refused_host},
+    images::{ImageChecker, PullIdentity, describe_failure, log_refused_host},
     key::{Key, TargetId},
     queue::Queue,
 };
@@ -337,7 +337,7 @@ fn value_or_answer<T>(
             SourceAnswer::NotAllowed
         }
         Err(RegistryError::Throttled { until, .. }) => SourceAnswer::Throttled { until },
-        Err(error) => return Err(PollAnswer::Unknown(error_chain(&error))),
+        Err(error) => return Err(PollAnswer::Unknown(describe_failure(&error))),
     };
     Err(PollAnswer::Known(answer))
 }

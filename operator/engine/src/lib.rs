@@ -11,6 +11,7 @@ pub mod analysis;
 pub mod approval;
 pub mod block;
 mod breaker;
+pub mod commits;
 pub mod deploy;
 pub mod digests;
 pub mod driver;

@@ -9,7 +9,7 @@ use belay_api::{Duration, NamedValue as _, target::Gate};
 use jiff::Timestamp;
 
 use super::{Event, EventKind, Outlook, chat::Turn};
-use crate::text;
+use crate::{commits, text};
 
 /// The longest value that is shown. It is longer than any command that an event suggests.
 const MAX_FIELD: usize = 1_000;
@@ -38,7 +38,8 @@ impl Line {
             sentences.push(format_code(person) + &phrase(" chose", version.as_deref()));
         }
         if !turn.others.is_empty() {
-            sentences.push(format!("The same goes for {}", format_code(&turn.others.join(", "))));
+            let others: Vec<_> = turn.others.iter().map(|target| with_slash(target)).collect();
+            sentences.push(format!("The same goes for {}", format_code(&others.join(", "))));
         }
         sentences
             .extend(event.cause.as_ref().map(|cause| format!("Cause: {}", format_code(cause))));
@@ -102,7 +103,7 @@ fn left_in_place(event: &Event) -> Option<&str> {
 
 fn describe_subject(turn: &Turn) -> String {
     let Event { namespace, target, situation, .. } = &turn.event;
-    let target = format_code(&format!("{namespace}/{target}"));
+    let target = format_code(&format!("{namespace}/{}", with_slash(target)));
     match &situation.group {
         Some(group) if turn.is_about_group => {
             format!("The group {}", format_code(&format!("{namespace}/{group}")))
@@ -207,13 +208,28 @@ fn phrase(words: &str, value: Option<&str>) -> String {
 }
 
 fn format_code(value: &str) -> String {
-    code_span(value, "[.]", "＠")
+    code_span(&commits::shorten(value), "[.]", "＠")
 }
 
 /// Formats a command like `format_code` does, but with quotes around `.` and `@`. A shell reads
 /// `a'.'b` as `a.b`, inside single quotes or not, so the command can still be pasted.
 fn format_command(value: &str) -> String {
-    code_span(value, "'.'", "'@'")
+    let mut words: Vec<_> = value.split(' ').map(str::to_owned).collect();
+    if let [_, plugin, _verb, target, ..] = &mut words[..]
+        && plugin == "release"
+    {
+        *target = with_slash(target);
+    }
+    code_span(&words.join(" "), "'.'", "'@'")
+}
+
+/// Spells the target `cronjob.mailer` as `cronjob/mailer`, which the plugin takes too, and which
+/// has no dot that would have to be disguised.
+fn with_slash(target: &str) -> String {
+    match target.split_once('.') {
+        Some((kind @ ("cronjob" | "statefulset"), name)) => format!("{kind}/{name}"),
+        _ => target.to_owned(),
+    }
 }
 
 /// Shows text that others wrote so that it neither mentions anybody nor forms a link.
@@ -258,6 +274,7 @@ mod tests {
     #[case("www.example.com &lt;", "`www[.]example[.]com ＆lt;`")]
     #[case("one\n\n# two\u{202e}", "`one # two`")]
     #[case("\n", "`?`")]
+    #[case("sha-80dccc41e51f3d33807c4f1c9a20b35cec01ab9a", "`sha-80dccc4`")]
     fn text_from_others_forms_no_mention_or_link(#[case] value: &str, #[case] shown: &str) {
         assert_eq!(format_code(value), shown);
     }
@@ -267,6 +284,10 @@ mod tests {
         assert_eq!(
             format_command("resume a.b --allow app@2.1.0"),
             "`resume a'.'b --allow app'@'2.1.0`"
+        );
+        assert_eq!(
+            format_command("kubectl release why cronjob.mailer -n shop"),
+            "`kubectl release why cronjob/mailer -n shop`"
         );
     }
 

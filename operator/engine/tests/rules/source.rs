@@ -83,3 +83,40 @@ fn a_rollback_works_during_an_outage_and_does_not_end_it() {
     }
     assert_eq!((case.live(), case.outcome("back")), (image("1.0.0"), "DeploymentSucceeded".into()));
 }
+
+#[rstest]
+#[case::host_allowed(SourceAnswer::NotAllowed, None)]
+#[case::name_corrected(SourceAnswer::NotFound, Some("RepositoryNotFound"))]
+#[case::pull_secrets_turned_on(
+    SourceAnswer::Denied { is_anonymous: true, status: 401 },
+    Some("RepositoryNotFound")
+)]
+fn the_next_obstacle_replaces_one_that_is_gone(
+    #[case] first: SourceAnswer,
+    #[case] stall: Option<&str>,
+) {
+    let mut case = Case::new();
+    case.annotate(AnnotationKey::Repo, "oci://ghcr.io/acme/web");
+    case.annotate(AnnotationKey::Range, "^1");
+    case.observed.source = Fact::known(first, at(case.now));
+    case.work(1);
+    assert!(case.stalled().is_some());
+
+    case.observed.source = Fact::Unknown { reason: "the next one".to_owned(), read: at(case.now) };
+    case.work(1);
+
+    assert_eq!(case.stalled().as_deref(), stall);
+    assert!(case.message("Ready").starts_with("the next one"), "{}", case.message("Ready"));
+}
+
+#[test]
+fn a_failed_poll_does_not_end_the_stall_for_a_private_repository() {
+    let mut case = Case::new();
+    case.observed.source = Fact::known(SourceAnswer::NotAllowed, at(case.now));
+    case.work(1);
+
+    case.observed.source = Fact::Unknown { reason: "timeout".to_owned(), read: at(case.now) };
+    case.work(1);
+
+    assert_eq!(case.stalled().as_deref(), Some("NotAllowed"));
+}

@@ -33,14 +33,18 @@ pub fn conditions_page() -> String {
          [Concepts](../guide/concepts.md) explains the words used here. A newer operator can write \
          values that are not listed.\n\n\
          For the details of your case, run `kubectl release why NAME`, `status NAME` or \
-         `history NAME`. If there is more to do, the row says so after \"Next\".\n"
+         `history NAME`. For a ReleaseTarget, they print what to do. For the other kinds, the row \
+         says so after \"Next\".\n"
     );
 
     for (kind, sections) in [
         ("Release (`rel`)", release_sections()),
         ("Rollback (`rb`)", rollback_sections()),
         ("AutomatedRollbackPolicy (`arbp`)", policy_sections()),
-        ("ReleaseTarget (`rt`)", target_sections()),
+        (
+            "ReleaseTarget (`rt`)",
+            target_sections().into_iter().map(Section::without_steps).collect(),
+        ),
     ] {
         write_line(&mut page, format_args!("\n## {kind}"));
         for section in sections {
@@ -257,6 +261,13 @@ impl Section {
         self.remark(&format!("{words} {}.", format_step(step)))
     }
 
+    fn without_steps(mut self) -> Self {
+        for row in &mut self.rows {
+            row.steps.clear();
+        }
+        self
+    }
+
     fn write(&self, page: &mut String) {
         write_line(page, format_args!("\n### {}\n", self.title));
         if !self.introduction.is_empty() {
@@ -340,8 +351,8 @@ mod tests {
     fn a_row_gives_its_own_steps_and_leaves_out_the_general_ones() {
         let page = conditions_page();
         let row = format!(
-            "| `Broken` | {} **Next:** `kubectl release rollback NAME`. |",
-            StalledReason::Broken.describe()
+            "| `Failed` | {} **Next:** `kubectl release rollback NAME`. |",
+            ReleaseReadyReason::Failed.describe()
         );
         assert!(page.contains(&row), "{page}");
     }

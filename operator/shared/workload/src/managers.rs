@@ -9,6 +9,7 @@
 pub fn is_helm(manager: &str) -> bool {
     const EMBEDDING_PROGRAMS: [&str; 2] = ["terraform-provider-helm", "pulumi-resource-kubernetes"];
 
+    // Helm used the second name before version 3.7.
     matches!(manager, "helm" | "Go-http-client")
         || EMBEDDING_PROGRAMS.iter().any(|program| manager.starts_with(program))
 }

@@ -14,6 +14,7 @@ pub struct Table {
     columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
     has_headers: bool,
+    has_whole_commits: bool,
     /// The width to shrink to. It has no effect without `shrink_steps`.
     max_width: usize,
     /// The steps that make the table narrower while it exceeds `max_width`, in order.
@@ -37,6 +38,7 @@ impl Table {
             columns: columns.to_vec(),
             rows: Vec::new(),
             has_headers: true,
+            has_whole_commits: false,
             max_width: 0,
             shrink_steps: &[],
         }
@@ -45,6 +47,12 @@ impl Table {
     #[must_use]
     pub fn with_headers(self, has_headers: bool) -> Self {
         Self { has_headers, ..self }
+    }
+
+    /// By default, the cells show commits as short as Git does.
+    #[must_use]
+    pub fn with_whole_commits(self, has_whole_commits: bool) -> Self {
+        Self { has_whole_commits, ..self }
     }
 
     /// Makes the table shrink by these steps, in order, until it is no wider than `max_width`.
@@ -60,6 +68,8 @@ impl Table {
         for cell in &mut cells {
             if cell.is_empty() {
                 *cell = Line::styled(Paint::Dim, "-");
+            } else if !self.has_whole_commits {
+                *cell = std::mem::take(cell).with_short_commits();
             }
         }
         self.rows.push(cells);
@@ -95,6 +105,12 @@ impl Table {
             };
         }
         widths
+    }
+
+    /// Whether a column is there, and has not been removed to fit.
+    pub fn shows(&self, column: &str, style: Style) -> bool {
+        let mut columns = self.columns.iter().zip(self.widths(style));
+        columns.any(|(name, width)| *name == column && width > 0)
     }
 
     /// The width of the whole table.

@@ -1,6 +1,7 @@
 //! Lines made of styled spans. Every span is sanitized when it is printed, so no text from the
 //! cluster reaches the terminal unchecked.
 
+use belay_engine::commits;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{
@@ -195,6 +196,14 @@ impl Line {
             break;
         }
         clipped
+    }
+
+    #[must_use]
+    pub fn with_short_commits(mut self) -> Self {
+        for span in &mut self.spans {
+            span.text = commits::shorten(&span.text);
+        }
+        self
     }
 
     /// Truncates each span at its first newline.

@@ -23,26 +23,13 @@ use crate::{
 const CONCURRENCY: usize = 8;
 
 impl Cluster {
-    /// Reads a Helm release and its targets. It takes the deployed revision, because a failed one
-    /// may have other values. If no revision is deployed, it takes the newest.
+    /// Reads a Helm release and its targets.
     pub async fn read_installation(
         &self,
         release: &str,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Installation, Error> {
-        let namespace = &self.namespace;
-        let secrets = self.read_helm_records(namespace, release).await?;
-        // The newest record comes first, and the deployed one after it if that is different.
-        let Some(secret) = secrets.last() else {
-            let message = format!("there is no Helm release {release} in namespace {namespace}");
-            let hint = self.flags.helm(format!("list -n {}", quote(namespace)));
-            return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
-        };
-
-        let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
-        // The record is decoded twice, because `Record` does not keep the structure of the values.
-        let record: Record = record::decode(secret).map_err(unreadable)?;
-        let chart: chart::Chart = record::decode_as(secret).map_err(unreadable)?;
+        let (record, chart) = self.read_chart(release).await?;
         let containers = chart::containers(&record);
 
         let namespaces: BTreeSet<_> =
@@ -69,5 +56,24 @@ impl Cluster {
             .collect();
         let snapshots: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
         Installation::new(&record, chart, containers, &snapshots, prefix, &self.flags)
+    }
+
+    /// Reads the deployed revision, because a failed one may have other values. If no revision is
+    /// deployed, it reads the newest.
+    pub async fn read_chart(&self, release: &str) -> Result<(Record, chart::Chart), Error> {
+        let namespace = &self.namespace;
+        let secrets = self.read_helm_records(namespace, release).await?;
+        // The newest record comes first, and the deployed one after it if that is different.
+        let Some(secret) = secrets.last() else {
+            let message = format!("there is no Helm release {release} in namespace {namespace}");
+            let hint = self.flags.helm(format!("list -n {}", quote(namespace)));
+            return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
+        };
+
+        let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
+        // The record is decoded twice, because `Record` does not keep the structure of the values.
+        let record: Record = record::decode(secret).map_err(unreadable)?;
+        let chart: chart::Chart = record::decode_as(secret).map_err(unreadable)?;
+        Ok((record, chart))
     }
 }

@@ -15,6 +15,7 @@ pub mod lease;
 mod namespaced_name;
 mod object;
 mod operator;
+pub mod operator_access;
 mod records;
 pub mod registries;
 pub mod slim;

@@ -55,6 +55,7 @@ pub struct PodTemplate {
 pub struct PodSpec {
     pub containers: Vec<Container>,
     pub service_account_name: Option<String>,
+    pub volumes: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]

@@ -1,18 +1,22 @@
 //! Turns kubectl's spellings of an object, such as `deployment/web`, into the names that the verbs
 //! take.
 
+use std::collections::BTreeSet;
+
 use belay_api::{ReleaseTarget, TargetName};
-use belay_engine::workload::WorkloadKind;
+use belay_engine::{commits, history, workload::WorkloadKind};
 use kube::ResourceExt as _;
 
 use super::{
-    history::args::HistoryArgs, hold::HoldArgs, resume::ResumeArgs, rollback::args::RollbackArgs,
+    approve::ApproveArgs, history::args::HistoryArgs, hold::HoldArgs, reject::RejectArgs,
+    resume::ResumeArgs, rollback::args::RollbackArgs,
 };
 use crate::{
     Error, Session,
     cli::Verb,
     error::ErrorClass,
     read::{
+        SnapshotParts,
         api::{api_resource, workload_resource},
         fleet::{WorkloadName, workload_of},
     },
@@ -62,7 +66,46 @@ pub(crate) async fn resolve(verb: &mut Verb, session: &mut Session<'_>) -> Resul
         | Verb::Resume(ResumeArgs { allow: Some(tag), .. }) => require_tag(tag, session).await?,
         _ => {}
     }
+    expand_commits(verb, session).await
+}
+
+/// Tables show commits in short, so the verbs that name a recorded version take that form too.
+async fn expand_commits(verb: &mut Verb, session: &mut Session<'_>) -> Result<(), Error> {
+    let (target, versions) = match verb {
+        Verb::History(HistoryArgs { name: Some(name), diff: Some(version), .. })
+        | Verb::Hold(HoldArgs { name: Some(name), tag: Some(version), .. })
+        | Verb::Resume(ResumeArgs { name: Some(name), allow: Some(version), .. })
+        | Verb::Approve(ApproveArgs { name, tag: Some(version), .. })
+        | Verb::Reject(RejectArgs { name, tag: version, .. }) => (name, version),
+        Verb::Rollback(RollbackArgs { names, to: Some(version), .. }) if names.len() == 1 => {
+            (&mut names[0], version)
+        }
+        _ => return Ok(()),
+    };
+    if !commits::may_be_in(versions) {
+        return Ok(());
+    }
+
+    let cluster = session.cluster()?;
+    let parts = SnapshotParts { releases: true, ..SnapshotParts::default() };
+    let snapshot = Box::pin(cluster.read_snapshot(&cluster.namespace, target, parts)).await;
+    let candidates = snapshot.status().into_iter().flat_map(|status| &status.candidates);
+    let mut tags: BTreeSet<_> = snapshot.releases.values().map(history::tag).collect();
+    tags.extend(candidates.map(|candidate| candidate.tag.as_str()));
+
+    // `--diff` takes two versions.
+    let expanded: Vec<_> = versions.split(',').map(|typed| expand_commit(typed, &tags)).collect();
+    *versions = expanded.join(",");
     Ok(())
+}
+
+/// Returns the only tag that `typed` can stand for, or else `typed` itself.
+fn expand_commit<'a>(typed: &'a str, tags: &BTreeSet<&'a str>) -> &'a str {
+    let meant: Vec<_> = tags.iter().filter(|tag| commits::stands_for(typed, tag)).collect();
+    match meant[..] {
+        [tag] if !tags.contains(typed) => tag,
+        _ => typed,
+    }
 }
 
 /// Returns the arguments that name a target.

@@ -20,6 +20,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_testkit::{
     Cluster,
+    cluster::pki::Authority,
     github::{GitHub, LimitSettings, NewRelease, Rights},
     operator::ChartNode,
     registry::{Front, Registry},
@@ -77,6 +78,13 @@ impl Bed {
         let chat = Chat::start()?;
         let node = ChartNode::start(cluster)?;
         Ok(Self { cluster, desk, private, chat, port, token, node })
+    }
+
+    /// Starts a registry with TLS and the private one's password, which serves the images of one
+    /// page. Its certificate comes from `authority`.
+    pub async fn company_registry(&self, page: &str, authority: &Authority) -> Result<Front> {
+        let serving = authority.server("registry", &[])?;
+        Ok(self.desk.registry.front_with_tls(&format!("acme-{page}/web"), LOGIN, &serving).await?)
     }
 
     /// The shared cluster in which Belay watches all namespaces.

@@ -33,8 +33,8 @@ async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
 
     let ecr = |path| format!("{ECR}/{path}");
     let denied = "is denied without a pull secret; see the chart's registry.readPullSecrets";
-    let refused =
-        "is not permitted, or does not exist; see the chart's registry.allow and allowHosts";
+    let refused = "is not permitted; the chart's allowHosts must list a private host, and \
+                   registry.allow must be empty or list the repository";
     let images = [
         (tenant, "web", ecr("shop/private"), denied),
         (tenant, "missing", ecr("shop/missing"), denied),

@@ -8,7 +8,7 @@ use belay_suite::{
     guide::{bed::Bed, session::top},
     helms::Major,
 };
-use belay_testkit::cluster::{Options, PrivateCluster};
+use belay_testkit::cluster::{Options, PrivateCluster, pki::Authority};
 use rstest::rstest;
 
 /// The files of a story, after the beginning that all stories share.
@@ -81,4 +81,26 @@ async fn the_steps_that_outdated_prints_lead_to_updates() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = Bed::with_private_images_of("first-steps-4", private.cluster).await?;
     play(&bed, "first-steps", Major::Four).await
+}
+
+#[tokio::test]
+async fn the_printed_steps_work_at_a_company() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::empty(private.cluster).await?;
+
+    let mut text = read(&["company"])?;
+    let mut registries = Vec::new();
+    for name in ["harbor", "nexus"] {
+        let authority = Authority::new()?;
+        let registry = bed.company_registry("company", &authority).await?;
+        let file = private.cluster.run().folder().join(format!("{name}.crt"));
+        fs::write(&file, authority.certificate())?;
+
+        text = text.replace(&format!("{name}.corp.example"), registry.host());
+        text = text.replace(&format!("/etc/{name}.crt"), &file.to_string_lossy());
+        registries.push(registry);
+    }
+
+    let played = bed.play_with("company", &text, Major::Four, "").await;
+    played.map(drop).with_context(|| bed.trouble())
 }

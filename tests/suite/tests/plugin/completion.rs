@@ -84,6 +84,20 @@ async fn a_version_that_has_never_run_is_not_offered_for_a_rollback() -> Result<
 }
 
 #[tokio::test]
+async fn nothing_is_offered_that_a_shell_would_evaluate() -> Result<()> {
+    let scene = Scene::new("evaluated").await?;
+    healthy(&scene).await?;
+    let tags = ["nightly-$((6*7))", "v1`true`", "v1;true", "v1*", "v2.0.0+build.4"];
+    let status = json!({ "status": { "candidates": tags.map(|tag| json!({ "tag": tag })) } });
+    scene.patch_target("web", json!({}), status).await?;
+
+    let answer = offers(&scene.shell()?, &["__complete", "deploy", "web", ""], "v2.0.0+").await?;
+
+    ensure!(!answer.contains(['$', '`', ';', '*']), "{answer}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_server_that_says_nothing_keeps_nobody_waiting() -> Result<()> {
     let scene = Scene::new("patient").await?;
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await?;

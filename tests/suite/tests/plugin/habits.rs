@@ -86,7 +86,13 @@ async fn one_look_shows_what_waits_and_why() -> Result<()> {
         let mut text = lines.filter(|line| !line.contains("kubectl ") && !line.contains(long));
         ensure!(text.all(|line| line.chars().count() <= 70), "{}{}", ran.stdout, ran.stderr);
     }
-    has(&narrow.run("status --color never").await?.stdout, &["…", "window:v2.0.0"])
+    has(&narrow.run("status --color never").await?.stdout, &["…", "window:v2.0.0"])?;
+
+    // Without room for both, the table shows what serves, and a note says what waits.
+    let terminal = Terminal { width: Some(45), ..narrow.terminal };
+    let ran = Shell { terminal, ..narrow }.run("status --color never").await?;
+    ensure!(ran.stdout.contains("web:1.9.2") && !ran.stdout.contains("WANTED"), "{ran:?}");
+    has(&ran.stderr, &["/window: v2.0.0"])
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::{
     scene::{Scene, activation, condition, release_name},
     shown::{ago, has},
+    status::healthy,
 };
 
 const DAY: i64 = 86_400;
@@ -151,5 +152,24 @@ async fn two_releases_are_compared_by_the_templates_of_their_replica_sets() -> R
     assert_eq!((same.exit, same.stdout.as_str()), (Exit::Done, ""));
     let gone = shell.run("history web --diff -1,-9").await?;
     assert_eq!(gone.exit, Exit::Usage);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_commit_is_shown_in_short_and_can_be_typed_so() -> Result<()> {
+    let scene = Scene::new("commits").await?;
+    healthy(&scene).await?;
+    let tag = "sha-80dccc41e51f3d33807c4f1c9a20b35cec01ab9a";
+    let run = activation(20 * DAY, Some(9 * DAY), "ci (kubectl release)", Some("Healthy"))?;
+    scene.release("web", tag, json!({ "activations": [run] })).await?;
+    let shell = scene.shell()?;
+
+    has(&shell.run("history web").await?.stdout, &["web:sha-80dccc4 "])?;
+    for whole in ["history web -o wide", "history web -o json"] {
+        has(&shell.run(whole).await?.stdout, &[tag])?;
+    }
+    for typed in ["sha-80dccc4", "80dccc4"] {
+        has(&shell.run(&format!("rollback web --to {typed} --dry-run")).await?.answer()?, &[tag])?;
+    }
     Ok(())
 }

@@ -14,7 +14,10 @@ use belay_testkit::{
 use data_encoding::BASE64;
 use http::{Response, request::Parts};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
-use kube::{Api, api::PostParams};
+use kube::{
+    Api,
+    api::{Patch, PatchParams, PostParams},
+};
 use kubectl_release::out::Terminal;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -56,11 +59,12 @@ struct Registries {
     is_account_locked: bool,
     requests: usize,
     failed_logins: usize,
+    refused_pulls: usize,
 }
 
 impl Registries {
     /// The path of a repository says who may read it: `private` the login, and `secret` nobody.
-    /// One with `limited` in its path gets only 429.
+    /// One with `limited` in its path gets only 429, and one with `popular` has no pulls left.
     fn answer(&mut self, request: &Parts) -> http::Result<Response<String>> {
         let header = |name| request.headers.get(name).and_then(|value| value.to_str().ok());
         let respond = |status: u16| Response::builder().status(status);
@@ -70,6 +74,11 @@ impl Registries {
             self.refuses_one_of.is_some_and(|count| self.requests.is_multiple_of(count));
         if is_refused || path.contains("limited") {
             return respond(429).body(String::new());
+        }
+
+        if path.contains("popular/manifests") && request.method == "GET" {
+            self.refused_pulls += 1;
+            return respond(429).header("ratelimit-remaining", "0;w=21600").body(String::new());
         }
 
         let authorization = header("authorization").unwrap_or_default();
@@ -241,6 +250,76 @@ async fn a_stale_password_is_not_tried_for_each_repository(
 }
 
 #[rstest]
+#[case::tunnel("http", "hub.example")]
+#[case::plain_http("http", "plain.example")]
+#[case::socks("socks5", "hub.example")]
+#[tokio::test]
+async fn a_password_that_the_proxy_refuses_is_sent_once(
+    #[case] scheme: &str,
+    #[case] host: &str,
+) -> Result<()> {
+    let laptop = Laptop::start(Registries::default()).await?;
+    for number in 0..10 {
+        laptop.deploy(&format!("web-{number}"), &format!("{host}/acme/web-{number} 1.0.0")).await?;
+    }
+    let proxy = laptop.proxy.url.replace("http://", &format!("{scheme}://belay:stale@"));
+
+    let cli = laptop.cli(&["outdated", "--allow-host=http://plain.example"], None)?;
+    let ran = cli.variable("HTTPS_PROXY", &proxy).run().await;
+
+    assert_eq!(laptop.proxy.refusals(), 1, "{ran:?}");
+    ensure!(ran.stderr.contains("the proxy localhost has refused the password"), "{ran:?}");
+    ensure!(!ran.stderr.contains("NO_PROXY") && !ran.stderr.contains("stale"), "{ran:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_socks_proxy_resolves_the_names() -> Result<()> {
+    let laptop = Laptop::start(Registries::default()).await?;
+    laptop.deploy("web", "hub.example/acme/web 1.0.0 1.1.0").await?;
+    let proxy = laptop.proxy.url.replace("http://", "socks5://belay:p%40ss%3Aword@");
+
+    let ran = laptop.cli(&["outdated"], None)?.variable("HTTPS_PROXY", &proxy).run().await;
+
+    ensure!(ran.stderr.ends_with("1 outdated, 0 up to date, 0 unknown.\n"), "{ran:?}");
+    ensure!(laptop.proxy.asked().contains(&"hub.example:443".to_owned()));
+    Ok(())
+}
+
+#[tokio::test]
+async fn used_up_pulls_end_the_wait_at_once() -> Result<()> {
+    let laptop = Laptop::start(Registries::default()).await?;
+    laptop.deploy("web", "hub.example/acme/popular 1.0.0 1.1.0 2.0.0").await?;
+
+    let ran = laptop.cli(&["outdated", "web"], Some(120))?.run().await;
+
+    assert_eq!(laptop.registries().refused_pulls, 1);
+    ensure!(ran.stderr.contains("the pulls that hub.example allows your network"), "{ran:?}");
+    ensure!(ran.stdout.contains("These steps let Belay update"), "{ran:?}");
+    Ok(())
+}
+
+#[rstest]
+#[tokio::test]
+async fn a_narrow_table_shows_what_belay_would_deploy(#[values(80, 120)] width: u16) -> Result<()> {
+    let laptop = Laptop::start(Registries::default()).await?;
+    let tags = "16.2.0-debian-12-r3 16.6.0-debian-12-r1 17.2.0-debian-12-r0";
+    let name = format!("a-database-with-a-long-name-{width}");
+    laptop.deploy(&name, &format!("hub.example/bitnami/postgresql {tags}")).await?;
+    let label = json!({ "metadata": { "labels": { "table": name } } });
+    let api = Api::<Deployment>::namespaced(laptop.scene.client.clone(), &laptop.scene.namespace);
+    api.patch(&name, &PatchParams::default(), &Patch::Merge(label)).await?;
+
+    // The selector keeps the workloads of other tests out.
+    let words = ["outdated", "-A", "-l", &format!("table={name}")];
+    let table = laptop.cli(&words, Some(width))?.run().await.stdout;
+
+    ensure!(table.contains("SAME MAJOR") && table.contains(" 16.6.0"), "{table}");
+    ensure!(table.lines().all(|line| line.chars().count() <= width.into()), "{table}");
+    Ok(())
+}
+
+#[rstest]
 #[tokio::test]
 async fn a_login_without_the_right_to_one_repository_reads_the_others(
     #[values(false, true)] uses_basic_auth: bool,
@@ -291,6 +370,8 @@ async fn one_printed_command_allows_all_private_registries() -> Result<()> {
 
     let ran = laptop.cli(&words, None)?.run().await;
     assert_eq!(ran.stderr, "0 outdated, 2 up to date, 0 unknown.\n", "{command}");
+    let steps = laptop.cli(&[&["outdated", "b"], &words[1..]].concat(), None)?.run().await;
+    ensure!(steps.stdout.contains("give registry.mirrors the name"), "{steps:?}");
     // As with Docker, this machine is not reached through the proxy.
     assert_eq!(laptop.proxy.asked(), Vec::<String>::new());
     Ok(())

@@ -12,7 +12,7 @@ use crate::{
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
         approval, deploy,
-        findings::{ClosedGate, Findings, Stall},
+        findings::{ClosedGate, Findings, Stall, describe_forbidden_registry},
         group, migration,
         source::{fixed_tag, passed_over, poll_failure, registry, sightings::Sightings},
         target_view::Target,
@@ -164,8 +164,11 @@ fn describe_not_allowed(target: &Target<'_>) -> String {
         );
     }
 
-    let values = if repo.is_registry() { "registry.allow and allowHosts" } else { "allowRepos" };
-    format!("{repo} is not permitted, or does not exist; see the chart's {values}")
+    if repo.is_registry() {
+        describe_forbidden_registry(repo)
+    } else {
+        format!("{repo} is not permitted, or does not exist; see the chart's allowRepos")
+    }
 }
 
 /// Schedules a reconcile for when the latest release reaches `min-age`. Earlier releases are

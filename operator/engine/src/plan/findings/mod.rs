@@ -22,7 +22,7 @@ use jiff::{SignedDuration, Timestamp};
 
 pub(super) use self::{
     progress::Progress,
-    stall::{Stall, gitops_message},
+    stall::{Stall, describe_forbidden_registry, gitops_message},
 };
 use super::{Lookup, Plan, PlannedEvent, StatusMessages, Step};
 use crate::{

@@ -1,5 +1,7 @@
 //! Why a target is stalled, and which cause it shows.
 
+use std::fmt::Display;
+
 use belay_api::target::StalledReason;
 
 /// The causes of a stall, in order of precedence: the status shows the first one that applies.
@@ -42,18 +44,21 @@ pub(crate) enum Stall {
 
 impl Stall {
     /// The stalls that a plan can detect only while the source can be read.
-    pub(crate) const NEEDING_SOURCE: [Self; 10] = [
+    pub(crate) const NEEDING_SOURCE: [Self; 9] = [
         Self::ApplyRefused,
         Self::FieldConflict,
         Self::RepositoryDiffers,
         Self::ReleaseNameTaken,
         Self::MigrationCannotStart,
         Self::RepositoryReplaced,
-        Self::RepositoryNotFound,
         Self::CannotCompare,
         Self::BreakerOpen,
         Self::NotAllowed,
     ];
+
+    /// The stalls that a person ends by naming another source, or by letting the operator ask it.
+    pub(crate) const ABOUT_SOURCE: [Self; 4] =
+        [Self::RepositoryDiffers, Self::RepositoryReplaced, Self::CannotCompare, Self::NotAllowed];
 
     pub(crate) fn reason(self) -> StalledReason {
         match self {
@@ -90,4 +95,13 @@ impl Stall {
 /// The message of both stalls that a GitOps controller causes. `manager` is its field manager.
 pub(crate) fn gitops_message(manager: &str) -> String {
     format!("{manager} owns the image and would put its own back")
+}
+
+/// The message if the operator may not ask a registry about `subject`. It does not say which rule
+/// applies, because that would tell a tenant about the operator's network.
+pub(crate) fn describe_forbidden_registry(subject: impl Display) -> String {
+    format!(
+        "{subject} is not permitted; the chart's allowHosts must list a private host, and \
+         registry.allow must be empty or list the repository"
+    )
 }

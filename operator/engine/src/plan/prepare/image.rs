@@ -20,7 +20,7 @@ use crate::{
     observed::ImageAnswer,
     plan::{
         IntendedImage, StageOutcome,
-        findings::{ClosedGate, Findings, Stall},
+        findings::{ClosedGate, Findings, Stall, describe_forbidden_registry},
         source::{
             passed_over,
             registry::{self, describe_throttling},
@@ -139,10 +139,7 @@ fn ask_registry(
             (Gate::RegistryDenied, message)
         }
         Ok(ImageAnswer::NotAllowed) => {
-            let message = format!(
-                "{image} is not permitted, or does not exist; see the chart's registry.allow and \
-                 allowHosts"
-            );
+            let message = describe_forbidden_registry(image);
             findings.stall(Stall::NotAllowed, &message);
             (Gate::RegistryDenied, message)
         }

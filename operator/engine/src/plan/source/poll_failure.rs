@@ -71,9 +71,19 @@ pub(crate) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
     // These stalls can be detected only while the source can be read, so keep the stored one.
     // Otherwise each failed poll would clear the stall, and the next successful poll would announce
     // it again.
-    if let Some((stall, message)) = target.stored_conditions.stalled_by(&Stall::NEEDING_SOURCE) {
+    if let Some((stall, message)) = target.stored_conditions.stalled_by(&Stall::NEEDING_SOURCE)
+        && !may_have_ended(target, stall)
+    {
         findings.stall(stall, message);
     }
+}
+
+/// Whether a person may have removed the cause of a stored stall, so that the failed poll is their
+/// next obstacle. A source that has never been read is new, or has only now been allowed.
+fn may_have_ended(target: &Target<'_>, stall: Stall) -> bool {
+    // A namespace never learns when a repository on GitHub was read that it may not follow.
+    let is_read_hidden = stall == Stall::NotAllowed && !target.settings.repo.is_registry();
+    Stall::ABOUT_SOURCE.contains(&stall) && last_read(target).is_none() && !is_read_hidden
 }
 
 fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
@@ -111,9 +121,10 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
         time::after(target.noted_since(Note::SourceUnread), target.operator.timings.source_timeout);
     let was_stalled_by = |stall: Stall| target.stored_conditions.stalled_by(&[stall]).is_some();
     let is_lasting = target.now >= stalls_at || was_stalled_by(Stall::SourceUnavailable);
-    // A refusal is not temporary, so it stalls at once. An outage that follows it keeps that
-    // reason, because nothing has shown that the repository can be read again.
-    let stall = if is_refusal || (is_lasting && was_stalled_by(Stall::RepositoryNotFound)) {
+    // A refusal is not temporary, so it stalls at once. Another failure that follows it keeps that
+    // reason, because nothing has shown that the repository can be read again. Its message is the
+    // new one, because the cause of the refusal may be gone.
+    let stall = if is_refusal || was_stalled_by(Stall::RepositoryNotFound) {
         Some(Stall::RepositoryNotFound)
     } else {
         is_lasting.then_some(Stall::SourceUnavailable)

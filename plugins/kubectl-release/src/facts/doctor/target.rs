@@ -8,7 +8,7 @@ use belay_api::{
 };
 use belay_engine::advice::Suggestion;
 use jiff::Timestamp;
-use kube::{ResourceExt as _, api::DynamicObject};
+use kube::api::DynamicObject;
 
 use super::{
     check::Check,
@@ -25,6 +25,7 @@ use crate::{
         live::{LiveContainer, LiveWorkload, pod_metadata},
         obstacle::{Reverted, StuckRelease},
         plan::followed_containers,
+        setup::applied::{is_applied_by_kubectl, pipe_through_belay},
     },
     read::Fact,
 };
@@ -100,26 +101,15 @@ fn check_workload(
 
 /// Nothing shows whether a file passes through `belay`, so this is only a note.
 fn check_kubectl_apply(target: &TargetInputs<'_>, workload: &DynamicObject) -> Option<Finding> {
-    let is_applied = workload.managed_fields().iter().any(|entry| {
-        let manager = entry.manager.as_deref();
-        manager == Some("kubectl-client-side-apply")
-            || (manager == Some("kubectl") && entry.operation.as_deref() == Some("Apply"))
-    });
-    if !is_applied {
+    if !is_applied_by_kubectl(workload) {
         return None;
     }
 
     let message = "`kubectl apply` deploys it, and brings back the file's image unless the file \
                    passes through `belay`";
-    let flags = &target.snapshot.cluster_flags;
-    let namespace = &target.snapshot.namespace;
-    let apply = flags.kubectl(format!("apply -n {namespace} -f -"));
-    // In a pipe, `belay` must be told the cluster.
-    let mut cluster = flags.for_helm();
-    if cluster.is_empty() {
-        cluster = r#" --kube-context="$(kubectl config current-context)""#;
-    }
-    let fix = format!("pipe your manifests into: belay -n {namespace}{cluster} | {apply}");
+    let snapshot = target.snapshot;
+    let pipe = pipe_through_belay(&snapshot.namespace, target.prefix, &snapshot.cluster_flags);
+    let fix = format!("pipe your manifests into: {pipe}");
     Some(target.finding(Check::Apply, Level::Note, message).with_fix(fix))
 }
 

@@ -5,6 +5,7 @@
 
 mod advice;
 mod finding;
+mod needs;
 mod pods;
 mod question;
 mod usage;
@@ -12,6 +13,7 @@ mod usage;
 pub use self::{
     advice::Advice,
     finding::{Doubts, Finding, Status},
+    needs::RegistryNeeds,
     pods::CheckedWorkloads,
     question::{ImageContent, Question, RepositoryFacts, TagDigests},
     usage::{ImageUse, PullIdentity, Setup, Support},

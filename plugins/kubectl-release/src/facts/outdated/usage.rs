@@ -19,6 +19,7 @@ use crate::{
     facts::{
         helm::RELEASE_NAME,
         live::{LiveContainer, LiveWorkload, pod_metadata},
+        setup::applied::is_applied_by_kubectl,
     },
     read::collect::selector_of,
 };
@@ -54,6 +55,7 @@ pub struct Setup {
     pub in_chart: Vec<AnnotationKey>,
     /// Whether a field manager owns the image from which the operator would not take it.
     pub needs_adoption: bool,
+    pub is_applied_by_kubectl: bool,
 }
 
 /// What says which pull secrets a pod gets.
@@ -70,6 +72,10 @@ pub enum Support {
     Possible,
     /// The tag is only a commit, so a person or a CI job must name each version.
     Manual,
+    /// A CronJob has no pods that could test a release, so it needs other workloads that do.
+    NeedsGroup,
+    /// No settings are sure to work for the running tag.
+    NeedsOtherTag,
     Observed,
     Followed,
     /// Holds the kind that Belay does not update, or the controller that would undo an update.
@@ -171,6 +177,7 @@ impl Setup {
             settings,
             in_chart: in_chart.collect(),
             needs_adoption,
+            is_applied_by_kubectl: is_applied_by_kubectl(object),
         }
     }
 
@@ -264,8 +271,12 @@ impl Support {
                 Self::Followed
             };
         }
+
+        let is_lone_cron_job = workload.workload_kind() == WorkloadKind::CronJob
+            && workload.annotation(prefix, AnnotationKey::Group).is_none();
         match object.owner_references().iter().find(|owner| owner.controller == Some(true)) {
             Some(owner) => Self::Impossible(format!("owned by {}", owner.kind)),
+            None if is_lone_cron_job => Self::NeedsGroup,
             None => Self::Possible,
         }
     }
@@ -280,6 +291,8 @@ impl fmt::Display for Support {
         match self {
             Self::Possible => f.write_str("can follow"),
             Self::Manual => f.write_str("needs mode manual"),
+            Self::NeedsGroup => f.write_str("needs a group"),
+            Self::NeedsOtherTag => f.write_str("needs another tag"),
             Self::Observed => f.write_str("observes"),
             Self::Followed => f.write_str("follows"),
             Self::Impossible(why) => write!(f, "cannot update ({why})"),

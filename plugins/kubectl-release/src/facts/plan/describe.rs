@@ -158,7 +158,7 @@ pub(super) fn describe_helm_upgrade(
         let name = container.name.to_string();
         let Some(change) = changes.iter().find(|change| change.container == name) else { continue };
         let after = Forecast::assuming(&helm_release, live, container, &change.to, &owners, prefix);
-        for line in after.map(|forecast| forecast.lines()).unwrap_or_default() {
+        for line in after.map(|forecast| forecast.short_lines()).unwrap_or_default() {
             if !lines.contains(&line) {
                 lines.push(line);
             }

@@ -4,6 +4,7 @@
 //! pull secrets. Or it may have its annotations where the operator does not look. The target's
 //! status then shows only a symptom, or there is no target at all.
 
+pub mod applied;
 mod misplaced;
 pub mod operator;
 mod problem;
@@ -17,6 +18,7 @@ pub use self::{
     misplaced::misplaced_annotations,
     operator::{OperatorDeployment, install_command},
     problem::SetupProblem,
+    pull_secrets::RoleBinding,
 };
 use crate::read::Snapshot;
 

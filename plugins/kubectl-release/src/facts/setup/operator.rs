@@ -1,6 +1,10 @@
 //! Reads the operator's settings from its Deployment, and builds the commands that change them.
 
-use belay_api::{shell::ClusterFlags, target::TargetStatus};
+use belay_api::{
+    AnnotationPrefix,
+    shell::{ClusterFlags, quote},
+    target::TargetStatus,
+};
 use belay_engine::advice::Suggestion;
 use kube::ResourceExt as _;
 
@@ -61,14 +65,46 @@ impl<'d> OperatorDeployment<'d> {
         self.0.spec.template.spec.service_account_name.as_deref()
     }
 
+    /// Whether it has credentials of its own for registries, or a cloud identity.
+    pub fn has_own_login(self) -> bool {
+        self.has_option("registry-credentials-file") || self.has_option("registry-identity")
+    }
+
+    /// Whether it watches only its own namespace.
+    pub fn is_namespaced(self) -> bool {
+        self.option_values("scope").contains(&"namespace")
+    }
+
+    /// Whether it would follow a workload in this namespace that has annotations with this prefix.
+    pub fn follows(self, namespace: &str, prefix: &AnnotationPrefix) -> bool {
+        let default = AnnotationPrefix::default().to_string();
+        let own_prefix = self.option_values("annotation-prefix").first().copied();
+        own_prefix.unwrap_or(&default) == prefix.to_string()
+            && (!self.is_namespaced() || self.0.namespace().as_deref() == Some(namespace))
+    }
+
+    /// Returns the name and the key of the Secret that the chart's `registry.caSecret` names.
+    pub fn authority_secret(self) -> Option<(&'d str, &'d str)> {
+        let volumes = &self.0.spec.template.spec.volumes;
+        let secret = &volumes.iter().find(|volume| volume["name"] == "registry-ca")?["secret"];
+        secret["secretName"].as_str().zip(secret["items"][0]["key"].as_str())
+    }
+
     /// Returns the command that turns a value of the chart on.
     pub(super) fn command_to_enable(self, value: &str) -> Suggestion {
+        Suggestion::Helm(format!("helm {}", self.upgrade_with(&[format!("{value}=true")])))
+    }
+
+    /// Returns Helm's arguments for an upgrade that keeps the values, except for these `KEY=VALUE`.
+    pub fn upgrade_with(self, values: &[String]) -> String {
         let release =
             self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
         let namespace = self.0.namespace().unwrap_or_default();
-        Suggestion::Helm(format!(
-            "helm upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values \
-             --set {value}=true"
-        ))
+        let options: Vec<_> =
+            values.iter().map(|value| format!("--set {}", quote(value))).collect();
+        format!(
+            "upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values {}",
+            options.join(" ")
+        )
     }
 }

@@ -21,7 +21,9 @@ pub(super) fn find_problem(
     status: &TargetStatus,
     operator: Option<OperatorDeployment<'_>>,
 ) -> Option<SetupProblem> {
-    let RoleBinding { role, command } = RoleBinding::new(&object.namespace()?, status, operator)?;
+    let lease = OperatorName::from_status(status)?;
+    let RoleBinding { role, arguments } = RoleBinding::new(&object.namespace()?, lease, operator);
+    let command = Suggestion::Kubectl(format!("kubectl {arguments}"));
     if note_message(status, Note::PullSecretsForbidden).is_some() {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
         return Some(SetupProblem::certain(message, vec![command]));
@@ -46,7 +48,7 @@ pub(super) fn find_problem(
 
         let mut fixes = vec![operator.command_to_enable("registry.readPullSecrets")];
         // With `scope: namespace`, the chart's own Role grants this, so no RoleBinding is needed.
-        if !operator.option_values("scope").contains(&"namespace") {
+        if !operator.is_namespaced() {
             fixes.push(command);
         }
         return Some(SetupProblem { message, fixes, is_guess: !is_denied });
@@ -72,31 +74,35 @@ pub(super) fn find_problem(
 }
 
 /// The RoleBinding that lets the operator read the pull secrets of one namespace.
-struct RoleBinding {
+pub struct RoleBinding {
     /// The name of the ClusterRole that it refers to.
-    role: String,
-    /// The command that creates it.
-    command: Suggestion,
+    pub role: String,
+    /// The arguments with which kubectl creates it.
+    pub arguments: String,
 }
 
 impl RoleBinding {
-    /// Returns `None` if the status does not say which operator wrote it.
+    pub fn for_operator(namespace: &str, operator: OperatorDeployment<'_>) -> Self {
+        let home = operator.0.namespace().unwrap_or_default();
+        let name = operator.0.name_any();
+        Self::new(namespace, OperatorName { namespace: &home, name: &name }, Some(operator))
+    }
+
     fn new(
         namespace: &str,
-        status: &TargetStatus,
+        lease: OperatorName<'_>,
         operator: Option<OperatorDeployment<'_>>,
-    ) -> Option<Self> {
+    ) -> Self {
         // The chart names its roles after the operator's Lease.
-        let lease = OperatorName::from_status(status)?;
         let role = format!("{}:{}:pull-secrets", lease.namespace, lease.name);
 
         let account = operator.and_then(OperatorDeployment::service_account).unwrap_or(lease.name);
-        let command = format!(
-            "kubectl create rolebinding belay-pull-secrets -n {namespace} --clusterrole={role} \
+        let arguments = format!(
+            "create rolebinding belay-pull-secrets -n {namespace} --clusterrole={role} \
              --serviceaccount={}:{account}",
             lease.namespace
         );
-        Some(Self { role, command: Suggestion::Kubectl(command) })
+        Self { role, arguments }
     }
 }
 
@@ -108,12 +114,10 @@ fn pull_secret_names(object: &DynamicObject) -> Vec<String> {
 
 /// Whether the operator has a login of its own, or does not check the workload's image.
 fn needs_no_pull_secret(object: &DynamicObject, operator: OperatorDeployment<'_>) -> bool {
-    let has_login = operator.has_option("registry-credentials-file")
-        || operator.has_option("registry-identity");
     // The annotation counts with any prefix.
     let skips_check = object
         .annotations()
         .iter()
         .any(|(key, value)| key.ends_with("/image-check") && value == "skip");
-    has_login || skips_check
+    operator.has_own_login() || skips_check
 }

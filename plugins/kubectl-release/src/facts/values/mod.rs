@@ -16,6 +16,7 @@ mod file;
 mod healthy;
 mod installation;
 mod key;
+pub mod running;
 mod search;
 mod sharing;
 mod slot;

@@ -4,6 +4,7 @@
 //! only `1.2.0`, because its template adds the rest.
 
 use belay_engine::image::Repository;
+use belay_ownership::Element;
 use serde_json::Value;
 
 use super::{healthy::HealthyVersion, key::Key};
@@ -216,6 +217,34 @@ impl Slot {
     }
 }
 
+impl Setting {
+    /// Returns it as the argument of Helm's `--set-string`.
+    pub(super) fn for_helm(&self) -> String {
+        let mut key = String::new();
+        for element in self.key.path().elements() {
+            match element {
+                Element::Field(name) if key.is_empty() => key = escape_for_helm(name, ".[="),
+                Element::Field(name) => key = format!("{key}.{}", escape_for_helm(name, ".[=")),
+                Element::Index(index) => key = format!("{key}[{index}]"),
+                Element::Key(_) | Element::Value(_) => {}
+            }
+        }
+        format!("{key}={}", escape_for_helm(&self.value, "{"))
+    }
+}
+
+/// Puts a backslash before commas, backslashes and the `special` characters.
+fn escape_for_helm(text: &str, special: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if matches!(character, ',' | '\\') || special.contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
 impl DigestKey {
     fn setting(&self, digest: Option<&str>) -> Setting {
         let digest = digest.unwrap_or_default();
@@ -243,5 +272,17 @@ fn without_version(reference: &str) -> &str {
     match name.rsplit_once(':') {
         Some((repository, tag)) if !tag.contains('/') => repository,
         _ => name,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_is_spelled_as_helm_reads_it() {
+        let key = Key::from_names(["apps"]).item(1).child("a.b,c").child("tag");
+        let setting = Setting { key, value: "1.4.0@sha256:4f".to_owned() };
+        assert_eq!(setting.for_helm(), r"apps[1].a\.b\,c.tag=1.4.0@sha256:4f");
     }
 }

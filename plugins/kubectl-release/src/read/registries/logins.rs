@@ -16,7 +16,7 @@ use crate::{
 
 pub(super) struct Logins<'a> {
     cluster: &'a Cluster,
-    docker: DockerConfig,
+    docker: &'a DockerConfig,
     /// The answers of credential helpers, by registry.
     helpers: BTreeMap<&'a str, OnceCell<Result<Option<PullCredential>, DockerError>>>,
     pull_secrets: BTreeMap<&'a PullIdentity, OnceCell<PodLogins>>,
@@ -34,6 +34,8 @@ pub(super) enum LoginSource {
 
 #[derive(Default)]
 struct PodLogins {
+    /// The names of the pull secrets.
+    names: Vec<String>,
     keyring: Keyring,
     problems: Vec<String>,
 }
@@ -43,7 +45,11 @@ impl LoginSource {
 }
 
 impl<'a> Logins<'a> {
-    pub(super) fn new(cluster: &'a Cluster, docker: DockerConfig, uses: &'a [ImageUse]) -> Self {
+    pub(super) fn new(
+        cluster: &'a Cluster,
+        docker: &'a DockerConfig,
+        uses: &'a [ImageUse],
+    ) -> Self {
         let questions = uses.iter().filter_map(|used| used.question.as_ref());
         let helpers =
             questions.map(|question| (question.image.repository().host(), OnceCell::new()));
@@ -92,6 +98,21 @@ impl<'a> Logins<'a> {
         credentials.into_iter().map(Some).collect()
     }
 
+    /// Returns the names of the pods' pull secrets that have a login for an image. If some could
+    /// not be read, it returns all names.
+    pub(super) async fn find_pull_secrets(
+        &self,
+        identity: &PullIdentity,
+        image: &Image,
+    ) -> Vec<String> {
+        let PodLogins { mut names, keyring, problems } = self.read_pod_logins(identity).await;
+        if problems.is_empty() {
+            let logins = keyring.lookup(image);
+            names.retain(|name| logins.iter().any(|login| login.secret_name() == name));
+        }
+        names
+    }
+
     async fn read_pod_logins(&self, identity: &PullIdentity) -> PodLogins {
         let PullIdentity { namespace, pull_secrets, service_account } = identity;
         let mut problems = Vec::new();
@@ -108,13 +129,13 @@ impl<'a> Logins<'a> {
         }
 
         let mut secrets = Vec::new();
-        for name in names {
-            match self.read_secret(namespace, &name).await {
+        for name in &names {
+            match self.read_secret(namespace, name).await {
                 Ok(secret) => secrets.extend(secret),
                 Err(error) => problems.push(error.message.clone()),
             }
         }
-        PodLogins { keyring: Keyring::new(secrets), problems }
+        PodLogins { names, keyring: Keyring::new(secrets), problems }
     }
 
     async fn read_secret(&self, namespace: &str, name: &str) -> Result<Option<PullSecret>, Error> {

@@ -3,6 +3,7 @@
 mod deadline;
 mod docker;
 mod logins;
+mod needs;
 mod obstacle;
 mod repository;
 
@@ -11,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_registry::{Image, Registry};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 
-pub use self::{deadline::Deadline, docker::DockerConfig, obstacle::Obstacle};
+pub use self::{deadline::Deadline, docker::DockerConfig, needs::OwnAuthority, obstacle::Obstacle};
 use self::{
     logins::Logins,
     repository::{Places, RepositoryReader},
@@ -23,6 +24,7 @@ use crate::{
 
 pub struct Registries {
     pub client: Registry,
+    pub authority: Option<OwnAuthority>,
     pub docker: DockerConfig,
     /// Whether to read images on Docker Hub, which counts each of them as a pull.
     pub may_use_pulls: bool,
@@ -39,12 +41,12 @@ pub struct Answers {
 impl Registries {
     /// Reads each repository once. `show_progress` gets how many are done, and how many there are.
     pub async fn read(
-        self,
+        &self,
         cluster: &Cluster,
         uses: &[ImageUse],
         mut show_progress: impl FnMut(usize, usize),
     ) -> Answers {
-        let logins = &Logins::new(cluster, self.docker, uses);
+        let logins = &Logins::new(cluster, &self.docker, uses);
         let mut by_repository = BTreeMap::<_, Vec<_>>::new();
         for used in uses {
             if let Some(question) = &used.question {

@@ -2,6 +2,10 @@
 
 use belay_connect::{error_chain, is_unknown_authority};
 use belay_registry::{HostRefusal, Image, RegistryError, RequestKind, belongs_to_registry};
+use jiff::{SignedDuration, Timestamp};
+
+/// A registry that refuses manifests for longer than this has a quota, and not only a rate limit.
+const MAX_PAUSE: SignedDuration = SignedDuration::from_mins(30);
 
 /// Each `host` is `HOST[:PORT]`. The variants are in the order in which they are printed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +23,12 @@ pub enum Obstacle {
         registry: String,
     },
     UnknownAuthority,
+    RefusedProxyPassword,
+    /// The registry allows no more pulls for a long time.
+    UsedUpPulls {
+        registry: String,
+        is_anonymous: bool,
+    },
     /// A connection has failed, which may be a proxy's fault.
     NoConnection,
     /// The registry, or a host in its domain, has a private address.
@@ -60,6 +70,11 @@ impl Obstacle {
                     _ => foreign(&host, *kind == RequestKind::Token),
                 })
             }
+            RegistryError::ProxyRefusedPassword => Some(Self::RefusedProxyPassword),
+            RegistryError::Throttled { is_anonymous, .. } if are_pulls_used_up(error) => {
+                let registry = image.registry().to_owned();
+                Some(Self::UsedUpPulls { registry, is_anonymous: *is_anonymous })
+            }
             RegistryError::Transport { .. } if is_unknown_authority(error) => {
                 Some(Self::UnknownAuthority)
             }
@@ -75,12 +90,20 @@ impl Obstacle {
     }
 }
 
+fn are_pulls_used_up(error: &RegistryError) -> bool {
+    matches!(error, RegistryError::Throttled { kind: RequestKind::Manifest, until, .. }
+        if until.duration_since(Timestamp::now()) > MAX_PAUSE)
+}
+
 /// Describes a failure in the same words for each repository of a registry.
 pub(super) fn describe(error: &RegistryError) -> String {
     match error {
         RegistryError::NotAllowed { refusal, .. } => refusal.to_string(),
         RegistryError::RealmRefused { realm, .. } => {
             format!("its token server {realm} does not belong to the registry")
+        }
+        RegistryError::Throttled { .. } if are_pulls_used_up(error) => {
+            "its pulls are used up".to_owned()
         }
         RegistryError::Throttled { host, .. } => {
             format!("{host} limits the rate; try again later, or allow more time with --timeout")

@@ -90,10 +90,9 @@ impl<'a> RepositoryReader<'a> {
 
         for question in questions.iter().filter(|_| reads_images) {
             while let Some(tag) = question.next_unread_tag(&facts, Timestamp::now()) {
-                let read =
-                    || async { self.read_content(&tag).await.map_err(|error| describe(&error)) };
                 // The tag is listed, so it still counts if its image cannot be read.
-                let content = in_turn(&places.contents, deadline, read).await;
+                let content =
+                    in_turn(&places.contents, deadline, || self.read_content_or_record(&tag)).await;
                 facts.contents.insert(tag, content.unwrap_or(ImageContent::Unread));
             }
         }
@@ -119,6 +118,10 @@ impl<'a> RepositoryReader<'a> {
         let members = client.read_members(&image, &digest, &access).await;
         let members = members.map_err(|error| self.record(&error))?;
         Ok([digest].into_iter().chain(members.into_iter().map(|member| member.digest)).collect())
+    }
+
+    async fn read_content_or_record(&mut self, tag: &str) -> Result<ImageContent, String> {
+        self.read_content(tag).await.map_err(|error| self.record(&error))
     }
 
     async fn read_content(&self, tag: &str) -> Result<ImageContent, RegistryError> {

@@ -10,6 +10,7 @@ mod names;
 
 use std::{ffi::OsString, io, time::Duration};
 
+use belay_api::shell::quote;
 use clap::{CommandFactory as _, Parser as _};
 use clap_complete::engine;
 
@@ -79,8 +80,9 @@ pub(crate) async fn complete(
     let candidates =
         tokio::time::timeout(CANDIDATE_TIMEOUT, find_candidates(&args.words, session)).await;
     for Completion { value, description } in candidates.unwrap_or_default() {
-        // Skip a candidate that would not fit on one line.
-        if value.chars().any(char::is_control) {
+        // Other people choose tags and the names of field managers, and before 1.34, kubectl lets
+        // the shell evaluate a candidate.
+        if quote(&value) != value {
             continue;
         }
         match description {

@@ -6,7 +6,7 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{CandidateStatus, Gate, ProgressingReason, TargetStatus},
 };
-use belay_engine::advice::Explanation;
+use belay_engine::{advice::Explanation, commits};
 use jiff::Timestamp;
 
 use crate::{
@@ -102,9 +102,9 @@ pub(super) fn list_versions(serving: &[String]) -> String {
     if serving.is_empty() { "nothing".to_owned() } else { serving.join(" and ") }
 }
 
-/// Makes a sentence of a message, and writes its timestamps as people do.
+/// Makes a sentence of a message, and writes its timestamps and commits as people do.
 pub(super) fn sentence(message: &str) -> String {
-    let words: Vec<_> = message
+    let words: Vec<_> = commits::shorten(message)
         .split(' ')
         .map(|word| {
             let bare = word.trim_end_matches([',', ';', '.', ':', ')']);

@@ -157,7 +157,9 @@ fn print_table(
 ) -> Result<(), Error> {
     let options = DisplayOptions::new(&session.global, session.out.now());
     let wide_columns = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
-    let mut table = Table::new(&[COLUMNS, wide_columns].concat()).with_headers(!args.no_headers);
+    let mut table = Table::new(&[COLUMNS, wide_columns].concat())
+        .with_headers(!args.no_headers)
+        .with_whole_commits(args.output.is_wide());
 
     for entry in rows {
         // The table drops the last cell unless it has the wide column.

@@ -121,7 +121,8 @@ fn print_table(
     let hidden_columns = skipped_namespace_columns(args.all_namespaces);
     let wide_columns = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
     let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
-        .with_headers(!args.no_headers);
+        .with_headers(!args.no_headers)
+        .with_whole_commits(args.output.is_wide());
 
     for change in changes {
         let version = change.version.as_deref().unwrap_or_default();

@@ -1,6 +1,9 @@
 //! The options of `outdated`, and the registry client that they describe.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use belay_api::shell::quote;
 use belay_connect::{Environment, error_chain, file};
@@ -13,7 +16,7 @@ use crate::{
     Console, Error,
     cli::{duration, output::OutputArgs},
     connect::Cluster,
-    read::registries::Deadline,
+    read::registries::{Deadline, OwnAuthority},
 };
 
 /// How long a person waits for a table, or for `--check`.
@@ -70,7 +73,27 @@ impl OutdatedArgs {
 
     pub(super) fn registry_client(
         &self,
-        proxy: Option<Proxy>,
+        proxy: Option<&Proxy>,
+        deadline: Deadline,
+    ) -> Result<Registry, Error> {
+        self.client_trusting(self.registry_ca_file.as_deref(), proxy, deadline)
+    }
+
+    /// Only the steps for one workload need this.
+    pub(super) fn own_authority(
+        &self,
+        proxy: Option<&Proxy>,
+        deadline: Deadline,
+    ) -> Result<Option<OwnAuthority>, Error> {
+        let (Some(file), Some(_)) = (&self.registry_ca_file, &self.name) else { return Ok(None) };
+        let client_without = self.client_trusting(None, proxy, deadline)?;
+        Ok(Some(OwnAuthority { file: file.clone(), client_without }))
+    }
+
+    fn client_trusting(
+        &self,
+        ca_file: Option<&Path>,
+        proxy: Option<&Proxy>,
         deadline: Deadline,
     ) -> Result<Registry, Error> {
         let allowed: Result<Vec<AllowedHost>, _> =
@@ -78,12 +101,12 @@ impl OutdatedArgs {
         let allowed = allowed.map_err(|error| Error::usage(format!("--allow-host: {error}")))?;
 
         let mut settings = RegistrySettings::new(HostPolicy::new(allowed));
-        if let Some(proxy) = &proxy {
+        if let Some(proxy) = proxy {
             settings.hosts = settings.hosts.trusting(proxy);
         }
-        settings.proxy = proxy;
+        settings.proxy = proxy.cloned();
         settings.patience = Some(Patience { deadline: deadline.0 });
-        if let Some(path) = &self.registry_ca_file {
+        if let Some(path) = ca_file {
             settings.ca = file::read_certificates(path).map_err(|error| {
                 Error::other(format!("read --registry-ca-file {}: {error}", path.display()))
             })?;

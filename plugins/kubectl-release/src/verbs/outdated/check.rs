@@ -72,6 +72,7 @@ fn check_settings(
     let (cause, hint) = match &used.support {
         Support::Followed => return Ok(()),
         Support::Impossible(why) => return Err(failure.with_cause(format!("it cannot ({why})"))),
+        Support::NeedsGroup => ("a CronJob needs a group".to_owned(), steps),
         Support::Observed => ("it is still in the mode observe".to_owned(), steps),
         // The operator says what is wrong with them.
         _ if setup.setting(AnnotationKey::Repo).is_some() => return Ok(()),

@@ -54,6 +54,20 @@ fn describe(obstacle: &Obstacle, proxy: Option<&Proxy>) -> Option<String> {
             is that of your registry or proxy, name its file with --registry-ca-file. Docker's \
             folder certs.d is not read"
             .to_owned(),
+        Obstacle::RefusedProxyPassword => format!(
+            "warning: the proxy {:?} has refused the password, so it was not sent again. Correct \
+             it in HTTPS_PROXY and HTTP_PROXY",
+            proxy?
+        ),
+        Obstacle::UsedUpPulls { registry, is_anonymous: true } => format!(
+            "note: the pulls that {registry} allows your network are used up, so its images were \
+             not read. With `docker login {}`, you get pulls of your own",
+            quote(registry)
+        ),
+        Obstacle::UsedUpPulls { registry, is_anonymous: false } => format!(
+            "note: the pulls that {registry} allows your login are used up, so its images were not \
+             read"
+        ),
         Obstacle::NoConnection => format!(
             "hint: requests go through the proxy {:?}. Check HTTPS_PROXY, or list a registry in \
              NO_PROXY to reach it directly",
@@ -81,23 +95,30 @@ fn describe(obstacle: &Obstacle, proxy: Option<&Proxy>) -> Option<String> {
     })
 }
 
-/// Suggests a workload to start with. A mistake in `kube-system` could break the whole cluster.
+/// Suggests a workload to start with, from the person's own namespace. The others may hold the
+/// cluster's tools, and a mistake in `kube-system` could break the whole cluster.
 pub(super) fn on_next_command(
     rows: &[Row<'_>],
     args: &OutdatedArgs,
     cluster: &Cluster,
 ) -> Option<String> {
-    let Row { used, .. } = rows.iter().find(|row| {
-        row.finding.status == Status::Outdated
-            && row.used.support == Support::Possible
-            && row.used.namespace != "kube-system"
-            && !row.advice.settings.is_empty()
-    })?;
+    let suitable: Vec<_> = rows
+        .iter()
+        .filter(|row| row.finding.status == Status::Outdated && row.support() == Support::Possible)
+        .map(|row| row.used)
+        .filter(|used| used.namespace != "kube-system")
+        .collect();
+    if suitable.is_empty() {
+        return None;
+    }
 
-    let mut words = vec!["release outdated".to_owned(), used.workload()];
-    words.extend(
-        cluster.flag_for_namespace(&used.namespace).map(|name| format!("-n {}", quote(name))),
-    );
+    let (workload, namespace) =
+        match suitable.iter().find(|used| used.namespace == cluster.namespace) {
+            Some(used) => (used.workload(), cluster.flag_for_namespace(&used.namespace)),
+            None => ("WORKLOAD".to_owned(), Some("NAMESPACE")),
+        };
+    let mut words = vec!["release outdated".to_owned(), workload];
+    words.extend(namespace.map(|name| format!("-n {}", quote(name))));
     words.extend(args.registry_options());
     let command = cluster.flags.kubectl(words.join(" "));
     Some(format!("To see the steps for a workload, run `{command}`"))

@@ -4,6 +4,7 @@ mod args;
 mod check;
 mod hints;
 mod notes;
+mod operator_steps;
 mod report;
 mod steps;
 mod terminal;
@@ -26,7 +27,7 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     let out = &mut *session.out;
     let deadline = Deadline::after(args.time_limit(out));
     let proxy = read_proxy(&out.environment)?;
-    let client = args.registry_client(proxy.clone(), deadline)?;
+    let client = args.registry_client(proxy.as_ref(), deadline)?;
 
     let namespace = cluster.scope(args.all_namespaces);
     let (mut uses, refusals) =
@@ -48,12 +49,13 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     }
     let registries = Registries {
         client,
+        authority: args.own_authority(proxy.as_ref(), deadline)?,
         docker: docker.unwrap_or_default(),
         may_use_pulls: args.name.is_some(),
         deadline,
     };
     let progress = |done, total| out.show_progress(&format!("Read {done} of {total} repositories"));
-    let (answers, unchecked_pods) = futures::join!(
+    let (mut answers, unchecked_pods) = futures::join!(
         Box::pin(registries.read(&cluster, &uses, progress)),
         Box::pin(find_unchecked_pods(&uses, args, &cluster, deadline)),
     );
@@ -69,6 +71,19 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         })
         .collect();
     let is_table = args.output.machine_format().is_none();
+    let mut steps = None;
+    if is_table
+        && args.name.is_some()
+        && let Some(used) = main_image(&uses)
+    {
+        let steps = steps.insert(Steps::new(used, answers.advice(used, now), &prefix, &cluster));
+        if steps.exist() {
+            let (needs, obstacle) = Box::pin(registries.find_needs(&cluster, used, &uses)).await;
+            answers.obstacles.extend(obstacle);
+            Box::pin(steps.fit_to_cluster(&needs)).await;
+        }
+    }
+
     match args.output.machine_format() {
         Some(format) => report::print_object(&rows, &unchecked_pods, &prefix, format, out)?,
         None => print_table(&rows, args, namespace, out)?,
@@ -79,9 +94,8 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     if is_table && args.name.is_none() {
         out.print_notes(hints::on_next_command(&rows, args, &cluster))?;
         print_summary(&rows, &unchecked_pods, args, out)?;
-    } else if is_table && let Some(used) = main_image(&uses) {
-        let advice = answers.advice(used, now);
-        Steps::new(used, advice, &prefix, &cluster).print(uses.len(), out)?;
+    } else if let Some(steps) = steps {
+        steps.print(uses.len(), out)?;
     }
     Ok(Exit::Done)
 }

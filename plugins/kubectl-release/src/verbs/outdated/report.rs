@@ -49,6 +49,14 @@ pub(super) struct Row<'a> {
 }
 
 impl Row<'_> {
+    /// Like the image's `support`, but with what the registry's tags have shown.
+    pub(super) fn support(&self) -> Support {
+        match &self.used.support {
+            Support::Possible if self.advice.settings.is_empty() => Support::NeedsOtherTag,
+            other => other.clone(),
+        }
+    }
+
     fn repository(&self) -> &str {
         self.used
             .question
@@ -90,15 +98,18 @@ impl Row<'_> {
             running: or_dash(self.running()),
             in_major: or_dash(finding.newest_in_major.clone()),
             newest: or_dash(finding.newest.clone()),
-            belay: used.support.to_string(),
+            belay: self.support().to_string(),
             status,
         }
     }
 
     fn to_json(&self, prefix: &AnnotationPrefix) -> Value {
         let Self { used, finding, advice } = self;
-        let (belay, obstacle) = match &used.support {
+        let (belay, obstacle) = match self.support() {
             Support::Possible | Support::Manual => ("CanFollow", None),
+            need @ (Support::NeedsGroup | Support::NeedsOtherTag) => {
+                ("CannotUpdate", Some(need.to_string()))
+            }
             Support::Observed => ("Observes", None),
             Support::Followed => ("Follows", None),
             Support::Impossible(why) => ("CannotUpdate", Some(why)),
@@ -133,10 +144,15 @@ impl Row<'_> {
 
 /// The table for a pipe, in which nothing is shortened.
 pub(super) fn table(rows: &[Row<'_>], args: &OutdatedArgs) -> Table {
-    table_of(rows.iter().map(|row| row.cells(args.output.is_wide())), args)
+    let has_whole_commits = true;
+    table_of(rows.iter().map(|row| row.cells(args.output.is_wide())), args, has_whole_commits)
 }
 
-pub(super) fn table_of(rows: impl Iterator<Item = Cells>, args: &OutdatedArgs) -> Table {
+pub(super) fn table_of(
+    rows: impl Iterator<Item = Cells>,
+    args: &OutdatedArgs,
+    has_whole_commits: bool,
+) -> Table {
     let is_shown = |column: &str| match column {
         "NAMESPACE" => args.all_namespaces,
         "CONTAINER" => args.output.is_wide(),
@@ -144,7 +160,8 @@ pub(super) fn table_of(rows: impl Iterator<Item = Cells>, args: &OutdatedArgs) -
     };
 
     let columns: Vec<_> = COLUMNS.into_iter().filter(|column| is_shown(column)).collect();
-    let mut table = Table::new(&columns).with_headers(!args.no_headers);
+    let mut table =
+        Table::new(&columns).with_headers(!args.no_headers).with_whole_commits(has_whole_commits);
     for row in rows {
         let Cells {
             namespace,

@@ -2,12 +2,19 @@
 //! pastes them in their order, and does nothing else.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
-use belay_render_rules::review::describe_kind_limit;
 
+use super::operator_steps::OperatorSteps;
 use crate::{
     Console, Error,
     connect::Cluster,
-    facts::outdated::{Advice, ImageUse, Support},
+    facts::{
+        outdated::{Advice, ImageUse, RegistryNeeds, Support},
+        setup::applied::pipe_through_belay,
+        values::{
+            chart,
+            running::{RunningContainer, values_that_keep},
+        },
+    },
     print::{Line, clean},
 };
 
@@ -22,7 +29,8 @@ const SOURCE_KEYS: [AnnotationKey; 7] = [
     AnnotationKey::Container,
 ];
 
-struct Step {
+#[derive(Clone)]
+pub(super) struct Step {
     text: String,
     /// Commands or values. They are never wrapped, because that would break a paste.
     lines: Vec<String>,
@@ -33,10 +41,16 @@ pub(super) struct Steps<'a> {
     advice: Advice,
     prefix: &'a AnnotationPrefix,
     cluster: &'a Cluster,
+    /// The steps that change the operator's settings.
+    for_operator: Vec<Step>,
+    /// Whether the registry has shown all that the operator needs.
+    are_needs_known: bool,
+    /// The values with which Helm keeps the running versions, if their keys are known.
+    running_tags: Option<Vec<String>>,
 }
 
 impl Step {
-    fn new(text: impl Into<String>, lines: impl IntoIterator<Item = String>) -> Self {
+    pub(super) fn new(text: impl Into<String>, lines: impl IntoIterator<Item = String>) -> Self {
         Self { text: text.into(), lines: lines.into_iter().collect() }
     }
 }
@@ -54,7 +68,44 @@ impl<'a> Steps<'a> {
             settings.retain(|(key, _)| SOURCE_KEYS.contains(key));
             advice = Advice { settings, remarks: Vec::new() };
         }
-        Self { used, advice, prefix, cluster }
+        let for_operator = Vec::new();
+        Self {
+            used,
+            advice,
+            prefix,
+            cluster,
+            for_operator,
+            are_needs_known: false,
+            running_tags: None,
+        }
+    }
+
+    pub(super) fn exist(&self) -> bool {
+        self.describe_why_no_steps().is_none()
+    }
+
+    /// Reads the operator's settings and the Helm release. The steps say what could not be read.
+    pub(super) async fn fit_to_cluster(&mut self, needs: &RegistryNeeds) {
+        let Self { used, prefix, cluster, .. } = *self;
+        self.are_needs_known = needs.is_complete;
+
+        let steps = OperatorSteps { used, needs, flags: &cluster.flags };
+        if steps.are_needed() {
+            let access = cluster.read_operator_access(&used.namespace, prefix, needs).await;
+            self.for_operator = steps.build(access.as_ref());
+        }
+
+        if let Some(release) = &used.setup.helm_release
+            && let Ok((record, chart)) = cluster.read_chart(release).await
+        {
+            let running = RunningContainer {
+                kind: used.kind.as_str(),
+                workload: &used.name,
+                name: &used.container,
+                image: &used.image,
+            };
+            self.running_tags = values_that_keep(running, &chart, &chart::containers(&record));
+        }
     }
 
     /// `image_count` is how many images the workload has.
@@ -82,6 +133,12 @@ impl<'a> Steps<'a> {
         let workload = self.used.workload();
         match &self.used.support {
             Support::Impossible(why) => Some(format!("Belay cannot update {workload} ({why}).")),
+            Support::NeedsGroup => Some(format!(
+                "Belay cannot follow {workload} alone, because only a workload with running pods \
+                 can test a release. First let Belay follow a Deployment or StatefulSet that gets \
+                 the same releases. Then give both the same annotations, and the same {}.",
+                self.prefix.key(AnnotationKey::Group)
+            )),
             Support::Followed => {
                 let status = self.cluster.kubectl("release status");
                 Some(format!("Belay already follows {workload}. See `{status}`"))
@@ -98,8 +155,13 @@ impl<'a> Steps<'a> {
         let workload = self.used.workload();
         let mut sentences =
             vec![format!("These steps let Belay update {workload}. They need its operator.")];
-        sentences
-            .extend(describe_kind_limit(self.used.kind.as_str()).map(|limit| format!("{limit}.")));
+        if !self.are_needs_known {
+            sentences.push(
+                "The registry could not be asked, so they lack whatever the operator needs to \
+                 reach it."
+                    .to_owned(),
+            );
+        }
         if self.advice.is_manual() {
             let deploy = self.cluster.kubectl(format!("release deploy {} TAG", self.target()));
             sentences.push(format!(
@@ -118,17 +180,19 @@ impl<'a> Steps<'a> {
     }
 
     fn steps(&self) -> Vec<Step> {
-        let mut steps = if self.advice.is_manual() {
-            self.steps_for_commits()
+        let mut steps = self.for_operator.clone();
+        if self.advice.is_manual() {
+            steps.extend(self.steps_for_commits());
         } else {
-            self.steps_for_versions()
-        };
+            steps.extend(self.steps_for_versions());
+        }
 
         let mut check = format!("release outdated {} --check", self.used.workload());
         if *self.prefix != AnnotationPrefix::default() {
             check = format!("{check} --annotation-prefix={}", self.prefix);
         }
         steps.push(Step::new("Check that Belay follows it:", [self.cluster.kubectl(check)]));
+        steps.extend(self.later_applies());
         steps
     }
 
@@ -210,6 +274,20 @@ impl<'a> Steps<'a> {
         Some(Step::new(text, before.into_iter().chain([adopt])))
     }
 
+    fn later_applies(&self) -> Option<Step> {
+        let ImageUse { namespace, setup, .. } = self.used;
+        if !setup.is_applied_by_kubectl || setup.helm_release.is_some() {
+            return None;
+        }
+
+        let pipe = pipe_through_belay(namespace, self.prefix, &self.cluster.flags);
+        Some(Step::new(
+            "From now on, pass the workload's file through the program belay. Otherwise `kubectl \
+             apply` brings back the file's image:",
+            [format!("cat FILE | {pipe}")],
+        ))
+    }
+
     fn values(&self) -> Step {
         let settings = self.advice.settings.iter().map(|(key, value)| {
             format!("  {}: {}", self.prefix.key(*key), serde_json::Value::from(value.as_str()))
@@ -222,19 +300,33 @@ impl<'a> Steps<'a> {
     }
 
     fn upgrade(&self, release: &str) -> Step {
-        let mut command =
-            format!("upgrade {} CHART -f VALUES --post-renderer belay", quote(release));
+        let tag = self.used.question.as_ref().map_or("", |question| question.tag());
+        let placeholder = [format!("KEY={tag}")];
+        let values = self.running_tags.as_deref().unwrap_or(&placeholder);
+
+        let mut command = format!("upgrade {} CHART -f VALUES", quote(release));
+        for value in values {
+            command = format!("{command} --set-string {}", quote(value));
+        }
+        command.push_str(" --post-renderer belay");
         if *self.prefix != AnnotationPrefix::default() {
             command = format!("{command} --post-renderer-args=--annotation-prefix={}", self.prefix);
         }
         if let Some(namespace) = self.cluster.flag_for_namespace(&self.used.namespace) {
             command = format!("{command} -n {}", quote(namespace));
         }
-        Step::new(
-            "Upgrade with your usual chart and values, and from now on always with the program \
-             belay. For Helm 4, first run `belay install-plugin`:",
-            [self.cluster.flags.helm(command)],
-        )
+
+        let key_remark = if self.running_tags.is_none() {
+            " KEY is the chart's key for it, such as image.tag."
+        } else {
+            ""
+        };
+        let text = format!(
+            "Upgrade with your usual chart, values and options, and from now on always with the \
+             program belay. This time, also name the running tag, because your file may have an \
+             older one.{key_remark} For Helm 4, first run `belay install-plugin`:"
+        );
+        Step::new(text, [self.cluster.flags.helm(command)])
     }
 
     fn annotate<'s>(&self, settings: impl Iterator<Item = &'s (AnnotationKey, String)>) -> String {

@@ -16,7 +16,8 @@ use crate::{
     verbs::display::pluralize,
 };
 
-/// The few very long cells are cut first. Those that are left then get narrower together.
+/// The few very long cells are cut first. Those that are left then get narrower together. `SAME
+/// MAJOR` stays to the end, because it is what Belay would deploy.
 const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Cut("SAME MAJOR", 20),
     Shrink::Cut("RUNNING", 20),
@@ -25,17 +26,15 @@ const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Cut("IMAGE", 18),
     Shrink::Cut("WORKLOAD", 28),
     Shrink::Cut("NAMESPACE", 14),
-    Shrink::Remove("SAME MAJOR"),
-    Shrink::Cut("IMAGE", 12),
-    Shrink::Cut("WORKLOAD", 22),
-    Shrink::Cut("NAMESPACE", 11),
-    Shrink::Cut("RUNNING", 17),
-    Shrink::Cut("NEWEST", 18),
-    Shrink::Remove("BELAY"),
-    Shrink::Cut("RUNNING", 13),
-    Shrink::Cut("NEWEST", 13),
-    Shrink::Cut("WORKLOAD", 16),
     Shrink::Remove("IMAGE"),
+    Shrink::Cut("NEWEST", 14),
+    Shrink::Cut("RUNNING", 14),
+    Shrink::Cut("SAME MAJOR", 14),
+    Shrink::Cut("WORKLOAD", 22),
+    Shrink::Remove("BELAY"),
+    Shrink::Remove("NEWEST"),
+    Shrink::Cut("NAMESPACE", 11),
+    Shrink::Cut("WORKLOAD", 16),
 ];
 
 pub(super) fn print(
@@ -47,10 +46,11 @@ pub(super) fn print(
     let mut rows: Vec<_> = rows.iter().collect();
     rows.sort_by_key(|row| Reverse(row.finding.status));
 
-    let mut table = table_of(rows.iter().map(|row| cells(row)), args);
+    let has_whole_commits = false;
+    let mut table = table_of(rows.iter().map(|row| cells(row)), args, has_whole_commits);
     let is_shortened = table.width(out.style) > columns;
     if is_shortened {
-        table = table_of(rows.iter().map(|row| short_cells(row)), args);
+        table = table_of(rows.iter().map(|row| short_cells(row)), args, has_whole_commits);
         table.fit(columns, SHRINK_STEPS);
     }
     table.print(out)?;
@@ -90,7 +90,7 @@ fn short_cells(row: &Row<'_>) -> Cells {
         WorkloadKind::DaemonSet => "ds",
         WorkloadKind::CronJob => "cj",
     };
-    let belay = match &row.used.support {
+    let belay = match row.support() {
         Support::Impossible(why) => format!("no ({})", why.trim_start_matches("owned by ")),
         other => other.to_string(),
     };

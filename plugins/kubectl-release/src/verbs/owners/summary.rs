@@ -32,7 +32,7 @@ pub(super) fn print(
     let now = session.out.now();
     let uses_absolute_time = session.global.style.absolute_time;
     let columns = ["MANAGER", "OP", "SUB", "FIELDS", "WRITES", "LAST ENTRY", "LOOKS LIKE"];
-    let mut table = Table::new(&columns).with_headers(!args.no_headers);
+    let mut table = Table::new(&columns).with_headers(!args.no_headers).with_whole_commits(true);
     for entry in object.ownership.entries() {
         let time = match entry.time() {
             None => String::new(),

@@ -39,7 +39,7 @@ const WIDE_COLUMNS: &[&str] =
 /// The cell of a value that could not be read. The reason goes to standard error.
 const UNKNOWN_CELL: &str = "?";
 
-/// The order in which columns shrink on a narrow terminal.
+/// The order in which columns shrink on a narrow terminal. `IMAGE` stays, because it is what serves.
 const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Remove("OWNER"),
     Shrink::Cut("IMAGE", 20),
@@ -48,7 +48,7 @@ const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Cut("WANTED", 24),
     Shrink::Cut("NAMESPACE", 16),
     Shrink::Cut("NAME", 20),
-    Shrink::Remove("IMAGE"),
+    Shrink::Remove("WANTED"),
 ];
 
 /// Reads the targets, with all that their rows need.
@@ -84,7 +84,8 @@ pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOpt
     let hidden_columns = skipped_namespace_columns(args.all_namespaces);
     let wide_columns = if options.is_wide { WIDE_COLUMNS } else { &[] };
     let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
-        .with_headers(!args.no_headers);
+        .with_headers(!args.no_headers)
+        .with_whole_commits(options.is_wide);
     if let Some(columns) = options.columns
         && !options.is_wide
     {
@@ -114,7 +115,8 @@ fn gate_label(gate: Gate) -> &'static str {
 }
 
 /// Returns a note for each newer release that needs a person, or that the table has no room for.
-pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
+pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> Vec<String> {
+    let shows_wanted = table.shows("WANTED", options.style);
     let mut notes = Vec::new();
     for listed in &fleet.targets {
         let summary = fleet.summary(listed);
@@ -129,7 +131,7 @@ pub(super) fn notes(fleet: &Fleet, options: &DisplayOptions) -> Vec<String> {
         };
         let command = |step: Suggestion| names.show(&step).unwrap_or_default();
 
-        let in_table = waiting_version(listed, &summary, options);
+        let in_table = waiting_version(listed, &summary, options).filter(|_| shows_wanted);
         for version in newer_versions(listed, options) {
             if version.gate == Gate::Approval {
                 let approve = command(Suggestion::for_version(NextStep::Approve, &version.tag));

@@ -123,8 +123,9 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     } else if fleet.targets.is_empty() && pipelines.is_empty() {
         session.out.print_note(empty_list_message(args, scope))?;
     } else if !fleet.targets.is_empty() {
-        list::build_table(&fleet, args, &options).print(session.out)?;
-        session.out.print_notes(list::notes(&fleet, &options))?;
+        let table = list::build_table(&fleet, args, &options);
+        table.print(session.out)?;
+        session.out.print_notes(list::notes(&fleet, &table, &options))?;
     }
     if !pipelines.is_empty() {
         if !fleet.targets.is_empty() {

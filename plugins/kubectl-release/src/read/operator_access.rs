@@ -1,0 +1,85 @@
+//! Reads what the operator of a namespace already has of the things that a registry needs.
+
+use std::path::Path;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use belay_api::AnnotationPrefix;
+use belay_connect::file;
+use k8s_openapi::api::{core::v1::Secret, rbac::v1 as rbac};
+use kube::{ResourceExt as _, api::ListParams};
+
+use super::{api::api_resource, slim::Deployment};
+use crate::{
+    Cluster,
+    facts::{
+        outdated::RegistryNeeds,
+        setup::{OperatorDeployment, RoleBinding},
+    },
+};
+
+/// The name of a new Secret for a registry's authority.
+pub const AUTHORITY_SECRET: &str = "registry-ca";
+
+pub struct OperatorAccess {
+    pub deployment: Deployment,
+    /// Whether it lacks the RoleBinding with which it may read the pods' pull secrets.
+    pub lacks_binding: bool,
+    /// If it does not trust the registry's authority yet, a name that no Secret beside it has.
+    pub new_authority_secret: Option<String>,
+}
+
+impl Cluster {
+    /// Returns `None` if there is no such operator, or if a part of the answer cannot be read.
+    pub async fn read_operator_access(
+        &self,
+        namespace: &str,
+        prefix: &AnnotationPrefix,
+        needs: &RegistryNeeds,
+    ) -> Option<OperatorAccess> {
+        let mut operators = self.list_operators_with_fallback(None).await.ok()?;
+        operators.retain(|deployment| OperatorDeployment(deployment).follows(namespace, prefix));
+        let [deployment] = <[Deployment; 1]>::try_from(operators).ok()?;
+        let operator = OperatorDeployment(&deployment);
+
+        // With `scope: namespace`, the chart's own Role grants what the RoleBinding would.
+        let mut lacks_binding = false;
+        if !needs.pull_secrets.is_empty() && !operator.is_namespaced() {
+            let role = RoleBinding::for_operator(namespace, operator).role;
+            let kind = api_resource::<rbac::RoleBinding>();
+            let bindings = self.list_all(&kind, Some(namespace), None).await.ok()?;
+            lacks_binding = bindings.iter().all(|binding| binding.data["roleRef"]["name"] != role);
+        }
+
+        let mut new_authority_secret = None;
+        if let Some(file) = &needs.authority
+            && !self.trusts(operator, file).await?
+        {
+            new_authority_secret = Some(self.find_free_name(&deployment.namespace()?).await?);
+        }
+        Some(OperatorAccess { deployment, lacks_binding, new_authority_secret })
+    }
+
+    /// Whether the operator has all certificates of this file, if that can be read.
+    async fn trusts(&self, operator: OperatorDeployment<'_>, file: &Path) -> Option<bool> {
+        let Some((name, key)) = operator.authority_secret() else { return Some(false) };
+        let secrets = self.namespaced::<Secret>(&operator.0.namespace()?);
+        let secret =
+            self.request("get the operator's authorities", secrets.get(name)).await.ok()?;
+
+        let trusted: String =
+            String::from_utf8_lossy(&secret.data?.get(key)?.0).split_whitespace().collect();
+        let certificates = file::read_certificates(file).ok()?;
+        Some(certificates.iter().all(|certificate| trusted.contains(&STANDARD.encode(certificate))))
+    }
+
+    async fn find_free_name(&self, namespace: &str) -> Option<String> {
+        let secrets = self.namespaced::<Secret>(namespace);
+        let params = ListParams::default();
+        let taken = self.request("list secrets", secrets.list_metadata(&params)).await.ok()?;
+
+        let numbered =
+            (2..=taken.items.len() + 1).map(|number| format!("{AUTHORITY_SECRET}-{number}"));
+        let mut names = [AUTHORITY_SECRET.to_owned()].into_iter().chain(numbered);
+        names.find(|name| taken.iter().all(|secret| secret.name_any() != *name))
+    }
+}
