@@ -68,7 +68,7 @@ pub struct Acceptance {
     /// How often the version's migration had failed by then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_migrations: Option<i32>,
-    /// Set if an earlier Belay had counted the running tag as a wrong version. Updates go on from now.
+    /// Set if an earlier Belay had counted the running tag as a wrong version. Updates now go on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ends_miscount: bool,
 }

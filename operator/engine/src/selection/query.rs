@@ -244,8 +244,8 @@ fn unexplained_tag(running: RunningImage<'_>) -> Option<&str> {
     if running.release_tag.is_none() { running.image_tag } else { None }
 }
 
-/// Selects the tags that resemble that of `live_image` as Belay wrote it, because admission may have
-/// replaced the tag with a digest. For a chosen tag, they resemble the one that it counts as.
+/// Selects the tags that resemble that of `live_image` as Belay wrote it, because admission may
+/// have replaced the tag with a digest. For a chosen tag, they resemble the one that it counts as.
 fn tag_filter<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     live_image: &str,
