@@ -49,7 +49,7 @@ fn denied(secret: Option<&str>) -> ImageAnswer {
 #[case::not_allowed(
     ImageAnswer::NotAllowed,
     Gate::RegistryDenied,
-    "not permitted, or does not exist",
+    "is not permitted; the chart's allowHosts",
     Some("NotAllowed"),
     None
 )]

@@ -13,12 +13,12 @@ use belay_engine::{
     block::Block,
     deploy::{Chosen, DeployRequest},
     digests::Digests,
+    failure_log::{FailureLog, FailureState},
     group::{Group, Peer},
+    healthy_template::HealthyTemplate,
     history::Cause,
     hold::HoldRecord,
     hold_log::LoggedHold,
-    failure_log::{FailureLog, FailureState},
-    healthy_template::HealthyTemplate,
     judge::Comparison,
     migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
@@ -179,6 +179,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::chosen(sample!("2aa558d"))]
 #[case::previews(sample!("abb7678"))]
 #[case::failure_log(sample!("e93a141"))]
+#[case::shorter_tag(sample!("6c57226"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -263,10 +264,16 @@ fn after_an_upgrade_only_the_next_release_is_deployed(#[case] sample: Sample, #[
 }
 
 #[rstest]
-#[case::a_chosen_preview("preview", "1.2.0")]
-#[case::after_a_miscounted_ticket("ticket", "1.0.2")]
-fn after_an_upgrade_only_the_next_tag_is_deployed(#[case] name: &str, #[case] next: &str) {
-    let mut case = sample!("abb7678").case(name);
+#[case::a_chosen_preview(sample!("abb7678"), "preview", "1.2.0")]
+#[case::after_a_miscounted_ticket(sample!("abb7678"), "ticket", "1.0.2")]
+#[case::with_three_numbers(sample!("6c57226"), "cache", "7.4.4")]
+#[case::with_two_numbers_again(sample!("6c57226"), "cache", "7.5")]
+fn after_an_upgrade_only_the_next_tag_is_deployed(
+    #[case] sample: Sample,
+    #[case] name: &str,
+    #[case] next: &str,
+) {
+    let mut case = sample.case(name);
     let running = case.live();
     case.registry.retain(|image, _| image.contains(name));
     case.list_for(HOUR);

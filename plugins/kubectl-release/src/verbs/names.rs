@@ -15,6 +15,7 @@ use crate::{
     Error, Session,
     cli::Verb,
     error::ErrorClass,
+    facts::history::image_tag,
     read::{
         SnapshotParts,
         api::{api_resource, workload_resource},
@@ -90,20 +91,27 @@ async fn expand_commits(verb: &mut Verb, session: &mut Session<'_>) -> Result<()
     let parts = SnapshotParts { releases: true, ..SnapshotParts::default() };
     let snapshot = Box::pin(cluster.read_snapshot(&cluster.namespace, target, parts)).await;
     let candidates = snapshot.status().into_iter().flat_map(|status| &status.candidates);
-    let mut tags: BTreeSet<_> = snapshot.releases.values().map(history::tag).collect();
-    tags.extend(candidates.map(|candidate| candidate.tag.as_str()));
+    let mut known: Vec<_> = candidates.map(|candidate| vec![candidate.tag.clone()]).collect();
+    for release in snapshot.releases.values() {
+        known.push(vec![history::tag(release).to_owned(), image_tag(release)]);
+    }
 
     // `--diff` takes two versions.
-    let expanded: Vec<_> = versions.split(',').map(|typed| expand_commit(typed, &tags)).collect();
+    let expanded: Vec<_> = versions.split(',').map(|typed| expand_commit(typed, &known)).collect();
     *versions = expanded.join(",");
     Ok(())
 }
 
-/// Returns the only tag that `typed` can stand for, or else `typed` itself.
-fn expand_commit<'a>(typed: &'a str, tags: &BTreeSet<&'a str>) -> &'a str {
-    let meant: Vec<_> = tags.iter().filter(|tag| commits::stands_for(typed, tag)).collect();
-    match meant[..] {
-        [tag] if !tags.contains(typed) => tag,
+/// Returns the only tag that `typed` can stand for, or else `typed` itself. `known` has the tags of
+/// each version, which are that of its release and that of its image.
+fn expand_commit<'a>(typed: &'a str, known: &'a [Vec<String>]) -> &'a str {
+    let meant: BTreeSet<_> = known
+        .iter()
+        .filter_map(|tags| tags.iter().find(|tag| commits::stands_for(typed, tag)))
+        .collect();
+    let is_whole = known.iter().flatten().any(|tag| tag == typed);
+    match meant.first() {
+        Some(tag) if meant.len() == 1 && !is_whole => tag,
         _ => typed,
     }
 }

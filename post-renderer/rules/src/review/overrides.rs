@@ -130,6 +130,7 @@ fn moves_with(image: &KeptImage, other: &KeptImage) -> bool {
 #[cfg(test)]
 mod tests {
     use belay_api::AnnotationPrefix;
+    use belay_workload::order::Order;
     use rstest::rstest;
 
     use super::*;
@@ -174,6 +175,7 @@ mod tests {
             group: workload.settings.get("group").cloned(),
             change: ChartChange::Yes,
             chart_tag: ChartTag::Untried,
+            order: Order::default(),
         });
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: None };

@@ -202,6 +202,7 @@ pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<
 #[cfg(test)]
 mod tests {
     use belay_api::AnnotationPrefix;
+    use belay_workload::order::Order;
     use rstest::rstest;
 
     use super::*;
@@ -251,6 +252,7 @@ mod tests {
             group: None,
             change: ChartChange::Yes,
             chart_tag: ChartTag::Untried,
+            order: Order::default(),
         }];
         let prefix = AnnotationPrefix::default();
         let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };

@@ -238,6 +238,7 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
         let is_later = [
             "/allowDeployments",
             "/analysis",
+            "/failureLogs",
             "/migrations",
             "/notifications",
             "/kinds",

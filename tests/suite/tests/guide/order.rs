@@ -42,7 +42,7 @@ async fn the_right_version_runs_after_a_choice(
 /// `INSTA_UPDATE=always` records what `deploy`, `status` and `why` print.
 #[rstest]
 #[case::ticket("ticket", "1.4.2 517-repair-checkout 1.4.3", "")]
-#[case::longer("longer", "7.4 7.4.3 7.4.4", "")]
+#[case::longer("longer", "1.4 1.4.3 1.4.4", "")]
 #[case::exhaustive_hotfix("hotfix", "1.4.2 1.4.2-fix-login 1.4.3", "")]
 #[case::exhaustive_date("date", "1.4.2 2026-12-25 1.4.3", "")]
 #[case::exhaustive_commit("commit", "1.4.2 4f1c9a2 1.4.3", "")]
@@ -54,8 +54,8 @@ async fn the_right_version_runs_after_a_choice(
 #[case::exhaustive_variant("variant", "1.4.2-alpine 1.4.2-hotfix 1.4.3-alpine", "")]
 #[case::exhaustive_of_0_4(
     "cut",
-    "7.4 7.4.3 7.4.4",
-    r#""countsAs":{"imageTag":"7.4"},"blocksUpTo":"7.4","release":"Existed""#
+    "1.4 1.4.3 1.4.4",
+    r#""countsAs":{"imageTag":"1.4"},"blocksUpTo":"1.4","release":"Existed""#
 )]
 #[case::exhaustive_of_0_3(
     "miscounted",
@@ -80,7 +80,8 @@ async fn all_three_programs_put_a_chosen_tag_between_two_releases(
 
 /// Masks what differs between runs. That shifts columns, so each gap between them gets two spaces.
 fn without_chance(line: &str) -> String {
-    let cells = line.split("  ").filter(|cell| !cell.is_empty());
+    // A rollout that took less than a second has no such cell.
+    let cells = line.split("  ").filter(|cell| !cell.is_empty() && !cell.contains("took "));
     let cells = cells.map(|cell| cell.split_whitespace().map(mask).collect::<Vec<_>>().join(" "));
     let indent = if line.starts_with(' ') { "  " } else { "" };
     format!("{indent}{}", cells.collect::<Vec<_>>().join("  "))

@@ -33,8 +33,8 @@ const NO_MANIFEST: &str = "the answer is not a manifest";
 const NOT_ITS_DIGEST: &str = "the answer does not match its digest";
 const TOO_SLOW: &str = "no whole answer within 3 s";
 const TOO_LARGE: &str = "the answer is too large";
-/// Forbidden and missing images get the same message.
-const NOT_PERMITTED: &str = "is not permitted, or does not exist";
+/// The message does not say which rule has refused a host, or whether the image exists.
+const NOT_PERMITTED: &str = "is not permitted";
 const NOT_ITS_PLACE: &str = "that host does not belong to the registry";
 
 type Script = Arc<dyn Fn(&str) -> Answer + Send + Sync>;

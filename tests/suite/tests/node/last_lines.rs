@@ -22,10 +22,9 @@ use crate::{
 pub(crate) const NAME: &str = "last-lines";
 
 /// Prints more lines than Belay keeps. The last ones have a colour and a byte that is no UTF-8.
-const CRASH: &str = r"frame=0; while [ $frame -lt 80 ]; do frame=$((frame + 1)); printf '	at frame %s
-' $frame; done
-    printf '[31mpanicÿ: no such table
-'; exit 1";
+const CRASH: &str = r"frame=0
+    while [ $frame -lt 80 ]; do frame=$((frame + 1)); printf '\tat frame %s\n' $frame; done
+    printf '\033[31mpanic\377: no such table\n'; exit 1";
 
 pub(crate) async fn play(node: &RealNode, images: &Images<'_>, home: &str) -> Result<()> {
     let (updated, committed) = tokio::try_join!(update(node, images), commit(node, images))?;

@@ -139,9 +139,11 @@ fn describe_derived_form(target: &Target<'_>) -> Option<String> {
     let text = if is_derived && target.settings.repo.is_registry() {
         // The tag that a choice counts as need not exist.
         let image = target.asked_image()?;
-        match target.running_choice() {
-            Some(chosen) => format!("like the tags before {}", chosen.tag),
-            None => format!("like {}", image.tag()?),
+        let tag = image.tag()?;
+        if target.order.ordinary_image_tag(tag) == tag {
+            format!("like {tag}")
+        } else {
+            format!("like the tags before {tag}")
         }
     } else {
         template.to_string()

@@ -267,7 +267,7 @@ named_values! {
         TagFormDerived = "TagFormDerived",
         /// Belay will not deploy a release that may be the next one, because it is not sure of
         /// that, or because the running version is above the range.
-        NextReleaseUnclear = "NextReleaseUnclear" => [Why],
+        NextReleaseUnclear = "NextReleaseUnclear",
         /// The workload names a fixed tag without a digest, so a new pod may pull any image of that
         /// tag.
         NotPinned = "NotPinned",

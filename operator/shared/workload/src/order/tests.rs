@@ -29,7 +29,7 @@ fn order(history: &str) -> Order {
             "status": {
                 "images": [{ "container": "app", "asked": format!("web:{tag}") }],
                 "activations": [{ "ordinal": 1, "startTime": time }],
-                "previousRelease": { "releaseRef": { "name": previous } },
+                "previousRelease": { "releaseRef": { "target": "web", "name": previous } },
             },
         });
         releases.push(serde_json::from_value(release).unwrap());

@@ -6,13 +6,14 @@
 use belay_api::annotations::{AnnotationKey, Mode};
 use belay_engine::{
     Timestamp,
-    version::{TagParts, Version},
+    order::has_form_of,
+    version::{TagParts, TagPattern, Version},
 };
 use jiff::tz::TimeZone;
 
 use super::{
     Question, RepositoryFacts,
-    question::{TagKind, major_range},
+    question::{TagStyle, major_range},
 };
 
 /// A version that starts with a number from here on starts with a date, as in `2026.12.3`.
@@ -46,7 +47,7 @@ impl Advice {
 impl Question {
     pub fn advise(&self, facts: &RepositoryFacts, now: Timestamp) -> Advice {
         let tag = self.tag();
-        if self.kind != TagKind::Major
+        if self.kind != TagStyle::Major
             && let Some(newer) = self.successor_in_other_form(facts, now)
         {
             return Advice::none(format!(
@@ -56,24 +57,24 @@ impl Question {
         }
 
         match self.kind {
-            TagKind::Absent => Advice::none(
+            TagStyle::Absent => Advice::none(
                 "Its image has only a digest. Give it a version, or a tag such as main.",
             ),
-            TagKind::Commit => self.advise_manual_mode(),
-            TagKind::Major | TagKind::Fixed => self.advise_fixed_tag(),
-            TagKind::Build { .. } if self.may_be_branch(facts) => Advice::none(format!(
+            TagStyle::Commit => self.advise_manual_mode(),
+            TagStyle::Major | TagStyle::Fixed => self.advise_fixed_tag(),
+            TagStyle::Build { .. } if self.may_be_branch(facts) => Advice::none(format!(
                 "The registry has no other tag like {tag}, so none may ever follow it. Set the \
                  image to a release, and then run this command again."
             )),
-            TagKind::Build { number } => self.advise_range(format!(">={number}")),
-            TagKind::Minor { .. } if self.has_patch_tags(facts) => {
+            TagStyle::Build { number } => self.advise_range(format!(">={number}")),
+            TagStyle::Minor { .. } if self.has_patch_tags(facts) => {
                 self.advise_fixed_tag().with_remark(format!(
                     "With these settings, Belay deploys each patch that {tag} points to, and no \
                      other tag. To get higher versions too, first set the image to a tag with \
                      three numbers."
                 ))
             }
-            TagKind::Minor { major, minor } => {
+            TagStyle::Minor { major, minor } => {
                 // `^0.4` would contain no other tag with two numbers.
                 let advice = if major == 0 {
                     self.advise_range(format!(">=0.{minor}, <1"))
@@ -84,7 +85,7 @@ impl Question {
                     "These settings do not bring patches that are pushed under the tag {tag} again."
                 ))
             }
-            TagKind::Version { major, minor } => self.advise_versions(major, minor, facts, now),
+            TagStyle::Version { major, minor } => self.advise_versions(major, minor, facts, now),
         }
     }
 
@@ -150,7 +151,9 @@ impl Question {
         let has_name =
             Version::find(self.tag()).is_some_and(|version| !version.variant().is_empty());
         let listed = self.filters().next().and_then(|filter| facts.list(&filter));
-        has_name && listed.is_some_and(|list| list.items.iter().all(|item| item.tag == self.tag()))
+        let is_alike =
+            |tag: &str| tag != self.tag() && has_form_of(tag, self.tag(), &TagPattern::default());
+        has_name && listed.is_some_and(|list| !list.items.iter().any(|item| is_alike(&item.tag)))
     }
 
     /// Whether a tag such as `7.4` stands for the newest of `7.4.0`, `7.4.1` and so on.

@@ -8,7 +8,7 @@ use belay_engine::{
 };
 use serde::Serialize;
 
-use super::{Question, RepositoryFacts, question::TagKind};
+use super::{Question, RepositoryFacts, question::TagStyle};
 
 /// The variants are ordered so that the higher one wins if two checks disagree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -82,11 +82,11 @@ impl Question {
         now: Timestamp,
     ) -> Finding {
         match self.kind {
-            TagKind::Absent => Finding::unknown("the image has a digest, but no tag"),
-            TagKind::Commit => Finding::unknown("the tag is a commit, and commits have no order"),
-            TagKind::Version { .. } | TagKind::Build { .. } => self.compare_versions(facts, now),
-            TagKind::Fixed => self.compare_digests(facts, pod_digests),
-            TagKind::Major => {
+            TagStyle::Absent => Finding::unknown("the image has a digest, but no tag"),
+            TagStyle::Commit => Finding::unknown("the tag is a commit, and commits have no order"),
+            TagStyle::Version { .. } | TagStyle::Build { .. } => self.compare_versions(facts, now),
+            TagStyle::Fixed => self.compare_digests(facts, pod_digests),
+            TagStyle::Major => {
                 let versions = self.compare_versions(facts, now);
                 let digests = self.compare_digests(facts, pod_digests);
                 if versions.status > digests.status {
@@ -94,7 +94,7 @@ impl Question {
                 }
                 versions.with_status_of(digests)
             }
-            TagKind::Minor { .. } => {
+            TagStyle::Minor { .. } => {
                 let mut versions = self.compare_versions(facts, now);
                 let digests = self.compare_digests(facts, pod_digests);
                 if digests.has_moved {

@@ -29,7 +29,7 @@ const FIRST_BUILD_NUMBER: u64 = 100;
 #[derive(Debug)]
 pub struct Question {
     pub image: ImageRef,
-    pub(super) kind: TagKind,
+    pub(super) kind: TagStyle,
     /// The settings that follow the running major version, and those that follow every version.
     pub(super) in_major: Option<Box<TargetSettings>>,
     pub(super) in_all: Option<Box<TargetSettings>>,
@@ -39,7 +39,7 @@ pub struct Question {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TagKind {
+pub(super) enum TagStyle {
     /// `1.6.2-alpine`
     Version {
         major: u64,
@@ -88,7 +88,7 @@ pub enum ImageContent {
     Unread,
 }
 
-impl TagKind {
+impl TagStyle {
     fn from_image(image: &ImageRef) -> Self {
         let Some(tag) = image.tag() else {
             return if image.digest().is_some() { Self::Absent } else { Self::Fixed };
@@ -120,7 +120,7 @@ impl Question {
         rules: &[(AnnotationKey, String)],
         prefix: &AnnotationPrefix,
     ) -> Self {
-        let kind = TagKind::from_image(&image);
+        let kind = TagStyle::from_image(&image);
         let mut question = Self {
             image,
             kind,
@@ -130,13 +130,13 @@ impl Question {
             prefix: prefix.clone(),
         };
 
-        if let TagKind::Version { major, minor } | TagKind::Minor { major, minor } = kind {
+        if let TagStyle::Version { major, minor } | TagStyle::Minor { major, minor } = kind {
             question.in_major = question.parse_settings(&major_range(major, minor), rules);
         }
-        if !matches!(kind, TagKind::Fixed | TagKind::Commit | TagKind::Absent) {
+        if !matches!(kind, TagStyle::Fixed | TagStyle::Commit | TagStyle::Absent) {
             question.in_all = question.parse_settings("*", rules);
         }
-        if let TagKind::Minor { major, minor } = kind {
+        if let TagStyle::Minor { major, minor } = kind {
             question.patch_filter = question.filter_for_patches(major, minor);
         }
         question
@@ -154,7 +154,7 @@ impl Question {
 
     /// Whether publishers point such a tag to new images.
     pub fn may_move(&self) -> bool {
-        matches!(self.kind, TagKind::Minor { .. } | TagKind::Major | TagKind::Fixed)
+        matches!(self.kind, TagStyle::Minor { .. } | TagStyle::Major | TagStyle::Fixed)
     }
 
     pub(super) fn source(&self) -> String {

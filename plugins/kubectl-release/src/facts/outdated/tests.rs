@@ -212,6 +212,7 @@ fn an_advised_range_lets_the_next_two_releases_deploy(
 #[case::more_numbers("2.6", "2.7.0", "", "2.7.0")]
 #[case::hotfix("1.0.0-hotfix", "1.0.0 1.0.1", "", "1.0.1")]
 #[case::ticket("517-repair-checkout", "1.0.0", "", "no other tag like")]
+#[case::builds_of_a_variant("517-alpine", "1.0.0 518-alpine", "oci://r.example/web >=517", "")]
 fn the_advice_says_what_it_leaves_out_or_why_there_is_none(
     #[case] running: &str,
     #[case] other_tags: &str,

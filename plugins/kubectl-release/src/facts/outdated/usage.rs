@@ -14,7 +14,7 @@ use belay_engine::{
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use kube::{ResourceExt as _, api::DynamicObject, core::Selector};
 
-use super::{Advice, Question, RepositoryFacts, question::TagKind};
+use super::{Advice, Question, RepositoryFacts, question::TagStyle};
 use crate::{
     facts::{
         helm::RELEASE_NAME,
@@ -142,7 +142,7 @@ impl ImageUse {
 }
 
 fn is_commit(question: Option<&Question>) -> bool {
-    question.is_some_and(|question| question.kind == TagKind::Commit)
+    question.is_some_and(|question| question.kind == TagStyle::Commit)
 }
 
 impl Setup {

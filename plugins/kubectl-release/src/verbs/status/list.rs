@@ -39,7 +39,7 @@ const WIDE_COLUMNS: &[&str] =
 /// The cell of a value that could not be read. The reason goes to standard error.
 const UNKNOWN_CELL: &str = "?";
 
-/// The order in which columns shrink on a narrow terminal. `IMAGE` stays, because it is what serves.
+/// The order in which columns shrink on a narrow terminal. `IMAGE` stays, as it shows what serves.
 const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Remove("OWNER"),
     Shrink::Cut("IMAGE", 20),
