@@ -56,9 +56,9 @@ fn make(case: &mut Case, change: Change) {
 
     case.changed();
     if matches!(change, GoodValues | OnlyReplicas) {
-        case.complete()
+        case.complete();
     } else {
-        case.hang()
+        case.hang();
     }
     case.settle(HOUR);
 }

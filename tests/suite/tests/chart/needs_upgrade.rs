@@ -110,7 +110,7 @@ async fn catch_up(bed: &Bed) -> Result<()> {
 
     assert_eq!(bed.live("builds").await?, bed.image("3.6.0-r5"));
     ask_for(bed, rollback("to-the-fix", ""), |spec| {
-        "builds".clone_into(&mut spec.to_release_ref.target)
+        "builds".clone_into(&mut spec.to_release_ref.target);
     })
     .await?;
     ended(bed, "to-the-fix", "DeploymentSucceeded").await?;

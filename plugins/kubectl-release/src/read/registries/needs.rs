@@ -29,9 +29,8 @@ impl Registries {
         uses: &[ImageUse],
     ) -> (RegistryNeeds, Option<Obstacle>) {
         let Ok(image) = Image::parse(&used.image) else { return Default::default() };
-        let Ok(answer) = self.deadline.limit(self.client.find_digest(&image, None)).await else {
-            return Default::default();
-        };
+        let asking = Box::pin(self.client.find_digest(&image, None));
+        let Ok(answer) = self.deadline.limit(asking).await else { return Default::default() };
 
         let mut needs = RegistryNeeds::default();
         let is_denied = match &answer {
@@ -49,7 +48,8 @@ impl Registries {
         }
 
         if let Some(OwnAuthority { file, client_without }) = &self.authority {
-            match self.deadline.limit(client_without.find_digest(&image, None)).await {
+            let asking = Box::pin(client_without.find_digest(&image, None));
+            match self.deadline.limit(asking).await {
                 Ok(Err(error)) if is_unknown_authority(&error) => {
                     needs.authority = Some(file.clone());
                 }
