@@ -160,6 +160,9 @@ async fn the_usual_pipeline_brings_a_deleted_workload_back() -> Result<()> {
     story.kubectl("delete deploy/web").await?;
     let failed = story.helm(&format!("{upgrade},fails=post-upgrade")).await?;
     ensure!(failed.stderr.contains("is invalid"), "{failed:?}");
+    // Helm would conflict if the operator took the new workload's image over during the second try.
+    let taken_over = r"--for=jsonpath={.metadata.annotations.belay\.dev/release}";
+    story.kubectl(&format!("wait deploy/web {taken_over} --timeout=2m")).await?;
     story.says(&format!("{upgrade} --atomic")).await?;
     story.has_state("1.0.2", 2, "first").await
 }
