@@ -156,8 +156,8 @@ impl Fate {
 
     /// The fate of a container with this image. If several words match, the worst fate wins.
     ///
-    /// Version 1.666 and the build `-r666` crash-loop, for tests of registry tags, where a word would
-    /// make a variant.
+    /// Version 1.666 and the build `-r666` crash-loop, for tests of registry tags, where a word
+    /// would make a variant.
     pub fn of_image(image: &str) -> Self {
         let version = pull(image).map(|(_, version)| version);
         let image = version.as_deref().unwrap_or(image);

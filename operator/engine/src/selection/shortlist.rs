@@ -102,7 +102,7 @@ impl TagFilter {
     /// A tag's version, and how the tag differs from those that can follow the running one.
     fn compare(&self, tag: &str) -> Option<(Version, Option<Difference>)> {
         if let Some((shape, version)) = Shape::parse(tag, &self.pattern) {
-            // As a similar tag, `7.5` is dropped if there is a `7.5.0`, for which it may only stand.
+            // `7.5` may only stand for a `7.5.0`. As a similar tag, it is then dropped.
             let shorter = self.shape.is_shortened_to(&shape).then_some(Difference::Length);
             return Some((version, shorter.or_else(|| self.shape.difference(&shape))));
         }
