@@ -46,7 +46,9 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>, home: &str) -> Re
 /// Belay deploys a release and rolls it back. Returns the namespace.
 async fn update(node: &RealNode, images: &Images<'_>) -> Result<String> {
     let app = App::install(node, images, NAME, |_| {}).await?;
-    app.kubectl(&["annotate", "deployment/web", "belay.dev/bake=5m"], "").await?;
+    for setting in ["belay.dev/bake=5m", "belay.dev/fail-fast=true"] {
+        app.kubectl(&["annotate", "--overwrite", "deployment/web", setting], "").await?;
+    }
     images.with_script(&app::repository(NAME), "1.1.0", CRASH).await?;
     node.github.publish(&app::repository(NAME), NewRelease::new("v1.1.0"))?;
 

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Components;
 
-use super::{API_SERVER, BRIDGE, GITHUB, REGISTRY};
+use super::{API_SERVER, BRIDGE, GITHUB, NAME, REGISTRY};
 use crate::{process::Run, wait};
 
 /// Set inside the namespaces, to the node's folder.
@@ -47,6 +47,8 @@ cd "$BELAY_REAL_NODE"
 mkdir lib log tmp
 : > resolv.conf
 echo '127.0.0.1 localhost' > hosts
+# The API server asks the kubelet for logs by the node's name.
+echo "$BRIDGE $NODE_NAME" >> hosts
 mount --bind resolv.conf /etc/resolv.conf
 mount --bind hosts /etc/hosts
 mount --bind /dev/null /dev/kmsg
@@ -136,6 +138,7 @@ pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
         .env("CGROUPS", paths.join("\n"))
         .env("SYSCTLS", SYSCTLS.map(|(path, value)| format!("{path}={value}")).join(" "))
         .env("BRIDGE", BRIDGE)
+        .env("NODE_NAME", NAME)
         .env("ADDRESSES", addresses.join(" "))
         .env("BELAY_CACHE", &cache)
         .env(FOLDER_VARIABLE, folder)
