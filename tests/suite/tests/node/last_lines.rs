@@ -35,7 +35,7 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>, home: &str) -> Re
 
     for words in [["rollout", "restart"], ["rollout", "status"]] {
         let kubectl = node.cluster.tool(Binary::Kubectl)?.args(words);
-        kubectl.args(["deployment/belay", "--namespace", home]).ok().await?;
+        kubectl.args(["deployment/belay-operator", "--namespace", home]).ok().await?;
     }
     for (namespace, version) in &failures {
         shows_the_trace(node, namespace, version).await?;
