@@ -29,7 +29,10 @@ fn order(history: &str) -> Order {
             "status": {
                 "images": [{ "container": "app", "asked": format!("web:{tag}") }],
                 "activations": [{ "ordinal": 1, "startTime": time }],
-                "previousRelease": { "releaseRef": { "target": "web", "name": previous } },
+                "previousRelease": {
+                    "releaseRef": { "target": "web", "name": previous },
+                    "transitionTime": time,
+                },
             },
         });
         releases.push(serde_json::from_value(release).unwrap());
