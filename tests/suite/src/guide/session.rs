@@ -15,8 +15,8 @@ use super::{
     shown,
 };
 
-/// Fails a hanging command. A page takes less than half a minute.
-const DEADLINE: Duration = Duration::from_mins(6);
+/// Fails a hanging command. The stories of the CI jobs take six minutes on a busy machine.
+const DEADLINE: Duration = Duration::from_mins(15);
 
 /// Where and with what the commands of a page run.
 #[derive(Debug)]
