@@ -3,8 +3,10 @@
 //! A tag such as `sha-` with 40 digits fills a table's row or a chat's line. Commands and data keep
 //! the whole tag, because the registry knows no other.
 
-const FULL_LENGTH: usize = 40;
-const SHORT_LENGTH: usize = 7;
+/// The number of hexadecimal digits in a commit's SHA-1. A SHA-256 has more.
+pub(crate) const FULL_COMMIT_LENGTH: usize = 40;
+/// The number of digits to which Git abbreviates a commit.
+pub(crate) const SHORT_COMMIT_LENGTH: usize = 7;
 
 /// Shortens each commit in a tag or a message, up to the first command in it.
 pub fn shorten(text: &str) -> String {
@@ -13,7 +15,7 @@ pub fn shorten(text: &str) -> String {
 
     let mut short = words.to_owned();
     for commit in find(words) {
-        short = short.replacen(commit, &commit[..SHORT_LENGTH], 1);
+        short = short.replacen(commit, &commit[..SHORT_COMMIT_LENGTH], 1);
     }
     short + command
 }
@@ -21,20 +23,21 @@ pub fn shorten(text: &str) -> String {
 /// Whether a person who types `short` means `tag`. They may type the tag as [`shorten`] shows it,
 /// or only the start of its commit.
 pub fn stands_for(short: &str, tag: &str) -> bool {
-    let is_start_of = |commit: &str| short.len() >= SHORT_LENGTH && commit.starts_with(short);
+    let is_start_of =
+        |commit: &str| short.len() >= SHORT_COMMIT_LENGTH && commit.starts_with(short);
     shorten(tag) == short || find(tag).any(is_start_of)
 }
 
 /// Whether a text has enough digits to be a commit, or a tag with one.
 pub fn may_be_in(text: &str) -> bool {
-    text.split(|character| !is_digit(character)).any(|run| run.len() >= SHORT_LENGTH)
+    text.split(|character| !is_digit(character)).any(|run| run.len() >= SHORT_COMMIT_LENGTH)
 }
 
 fn find(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|character: char| !character.is_ascii_alphanumeric());
     // `git describe` puts a `g` before the commit.
     let words = words.map(|word| word.strip_prefix('g').unwrap_or(word));
-    words.filter(|word| word.len() == FULL_LENGTH && word.chars().all(is_digit))
+    words.filter(|word| word.len() == FULL_COMMIT_LENGTH && word.chars().all(is_digit))
 }
 
 fn is_digit(character: char) -> bool {

@@ -17,12 +17,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Began, Cause, began};
 pub use crate::version::{APPLICATION_REVISION, is_same_tag};
-use crate::{text, version::VersionId};
+use crate::{
+    commits::{FULL_COMMIT_LENGTH, SHORT_COMMIT_LENGTH},
+    text,
+    version::VersionId,
+};
 
-/// The number of hexadecimal digits in a commit's SHA-1. A SHA-256 has more.
-const FULL_COMMIT_LENGTH: usize = 40;
-/// The number of digits to which Git abbreviates a commit.
-const SHORT_COMMIT_LENGTH: usize = 7;
 /// The longest text that [`label`] returns.
 const MAX_LABEL_LENGTH: usize = 140;
 
