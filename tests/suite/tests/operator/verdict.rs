@@ -1,24 +1,26 @@
 //! Verdicts on rollouts of the real controllers, regardless of stale conditions.
 
 use anyhow::{Context as _, Result, ensure};
+use belay_engine::block::Block;
 use belay_suite::operator::{Bed, Wiring, condition, reason};
 use belay_testkit::{
     fate::Fate,
     kubelet::{Kubelet, Pace},
 };
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{Namespace, Pod, ResourceQuota},
 };
 use kube::{
-    Api,
+    Api, ResourceExt as _,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
 
 use crate::support::{
-    ask_for, ended, following_to, polls, release, release_name, roll, rollback, scale,
-    wait_for_activation, wait_for_release, wait_for_target, wired,
+    ask_for, ended, polls, release, release_name, roll, rollback, scale, wait_for_activation,
+    wait_for_release, wait_for_target,
 };
 
 /// Krane reported success after 1.9 s, from the replica counts of the previous rollout.
@@ -154,7 +156,7 @@ mod exhaustive {
     async fn a_release_that_its_liveness_probe_crashes_fails_although_it_stays_ready() -> Result<()>
     {
         let bed = Bed::new("liveness").await?;
-        let operator = following_to(&bed, wired(|_| {}), &[]).await?;
+        let operator = bed.following(Wiring::default()).await?;
         bed.annotate("web", "bake", json!("10m")).await?;
         bed.release("v1.1.0+not-live").await?;
         let failed = ("Healthy", "False", "BakeFailed");
@@ -173,9 +175,7 @@ mod exhaustive {
     #[tokio::test]
     async fn a_release_that_a_quota_refused_is_tried_again_after_a_while() -> Result<()> {
         let bed = Bed::new("quota").await?;
-        let window = belay_api::Duration::from_secs(6);
-        let wiring = wired(|settings| settings.timings.temporary_block = window);
-        let operator = bed.following(wiring).await?;
+        let operator = bed.following(Wiring::default()).await?;
         bed.annotate("web", "deadline", json!("3s")).await?;
         let quotas: Api<ResourceQuota> = Api::namespaced(bed.client.clone(), &bed.namespace);
         let quota: ResourceQuota = serde_json::from_value(json!({
@@ -206,9 +206,24 @@ mod exhaustive {
         wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
         wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
         quotas.delete("small", &DeleteParams::default()).await?;
+        end_block_soon(&bed, "v1.1.0").await?;
         wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
         wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
         operator.stop().await
+    }
+
+    /// Stands in for the hour that a temporary block lasts. On a busy machine, a block that was
+    /// short from the start could end before the test has seen it.
+    async fn end_block_soon(bed: &Bed, tag: &str) -> Result<()> {
+        const KEY: &str = "belay.dev/blocked";
+        let blocked = release(bed, "web", tag).await?;
+        let mut block = Block::parse(blocked.annotations().get(KEY).context("no block")?)?;
+        block.until = Some(Timestamp::now() + SignedDuration::from_secs(2));
+
+        let annotations = json!({ KEY: serde_json::to_string(&block)? });
+        let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
+        bed.releases().patch(&blocked.name_any(), &PatchParams::default(), &patch).await?;
+        Ok(())
     }
 
     /// Kubernetes never reports an exceeded deadline for a Deployment scaled up from zero with a
