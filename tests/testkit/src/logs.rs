@@ -26,12 +26,9 @@ pub(crate) fn answer(
     find_pod: impl FnOnce(&str) -> Option<Pod>,
 ) -> http::Result<Response<String>> {
     let path = request.uri.path().strip_prefix("/containerLogs/");
-    let mut parameters = request.uri.query().unwrap_or_default().split('&');
-    let is_previous = parameters.any(|parameter| parameter == "previous=true");
-
     let log = path.and_then(|path| {
         let (pod, container) = path.rsplit_once('/')?;
-        log_of(&find_pod(pod)?, container, is_previous)
+        log_of(&find_pod(pod)?, container)
     });
     match log {
         Some(log) => Response::builder().body(log),
@@ -39,14 +36,16 @@ pub(crate) fn answer(
     }
 }
 
-fn log_of(pod: &Pod, container: &str, is_previous: bool) -> Option<String> {
+/// Once a container has crashed, each of its runs has the same log. A real kubelet waits many
+/// seconds before it restarts it, but the mock does so at once, even before a reader has arrived.
+fn log_of(pod: &Pod, container: &str) -> Option<String> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let status = statuses.iter().find(|status| status.name == container)?;
     let is_running = status.state.as_ref().is_some_and(|state| state.running.is_some());
 
     let fate = Fate::of_container(pod, &status.image);
-    let has_crashed = matches!(fate, Fate::CrashLoop | Fate::CrashLater);
-    if !has_crashed || (is_running && !is_previous) {
+    let crashes = matches!(fate, Fate::CrashLoop | Fate::CrashLater);
+    if !crashes || (is_running && status.restart_count == 0) {
         return Some(format!("{STARTING}\n"));
     }
     let end = pod.annotations().get("testbed/log").map_or(STACK_TRACE, String::as_str);
