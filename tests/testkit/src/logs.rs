@@ -32,20 +32,18 @@ pub(crate) fn answer(
     });
     match log {
         Some(log) => Response::builder().body(log),
-        None => Response::builder().status(StatusCode::BAD_REQUEST).body("no such run".to_owned()),
+        None => Response::builder().status(StatusCode::NOT_FOUND).body("not found".to_owned()),
     }
 }
 
-/// Once a container has crashed, each of its runs has the same log. A real kubelet waits many
-/// seconds before it restarts it, but the mock does so at once, even before a reader has arrived.
+/// Each run of a container has the same log, which follows from the pod's spec. The status would
+/// not do: the mock restarts a container at once, and its copy of the pod lags behind its writes.
 fn log_of(pod: &Pod, container: &str) -> Option<String> {
-    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let status = statuses.iter().find(|status| status.name == container)?;
-    let is_running = status.state.as_ref().is_some_and(|state| state.running.is_some());
+    let containers = &pod.spec.as_ref()?.containers;
+    let container = containers.iter().find(|candidate| candidate.name == container)?;
 
-    let fate = Fate::of_container(pod, &status.image);
-    let crashes = matches!(fate, Fate::CrashLoop | Fate::CrashLater);
-    if !crashes || (is_running && status.restart_count == 0) {
+    let fate = Fate::of_container(pod, container.image.as_deref()?);
+    if !matches!(fate, Fate::CrashLoop | Fate::CrashLater) {
         return Some(format!("{STARTING}\n"));
     }
     let end = pod.annotations().get("testbed/log").map_or(STACK_TRACE, String::as_str);

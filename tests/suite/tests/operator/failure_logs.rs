@@ -40,7 +40,7 @@ async fn the_lines_are_stored_by_the_verdict_and_reach_no_debug_page() -> Result
     bed.release(CRASHING).await?;
     wait_for_release(&bed, "web", CRASHING, ("Healthy", "False", "CrashLoopBackOff")).await?;
     let log = stored(&bed).await?.context("no log")?;
-    assert_eq!(log.lines().join("\n"), format!("{STARTING}\n{STACK_TRACE}"));
+    assert_eq!(log.lines().join("\n"), format!("{STARTING}\n{STACK_TRACE}"), "{log:?}");
     assert!(!log.record.subject.provisional);
 
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;
