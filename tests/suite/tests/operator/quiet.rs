@@ -1,6 +1,6 @@
 //! An idle operator writes nothing, whatever happened before, and also after a restart.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     reasons::HeldReason,
     target::{Gate, StalledReason},
@@ -272,12 +272,19 @@ async fn nothing_is_written_at_rest_or_after_a_restart(
     })
     .await?;
     // A write that was rejected before may be tried once more, and is rejected again.
-    let all = writes(&plan);
-    let granted =
-        all.calls().iter().skip(first).filter(|call| {
-            call.answered().is_none_or(|status| status != http::StatusCode::CONFLICT)
-        });
-    let new: Vec<String> = granted.map(ToString::to_string).collect();
+    let new = bed
+        .wait("each write to be answered", || async {
+            let all = writes(&plan);
+            let mut granted = Vec::new();
+            for call in all.calls().iter().skip(first) {
+                let status = call.answered().with_context(|| call.to_string())?;
+                if status != http::StatusCode::CONFLICT {
+                    granted.push(call.to_string());
+                }
+            }
+            Ok(granted)
+        })
+        .await?;
     assert_eq!(new, [""; 0], "after {after:?}");
     assert_eq!(everything(&bed).await?, before);
     operator.stop().await

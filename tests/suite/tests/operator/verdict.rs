@@ -176,7 +176,6 @@ mod exhaustive {
     async fn a_release_that_a_quota_refused_is_tried_again_after_a_while() -> Result<()> {
         let bed = Bed::new("quota").await?;
         let operator = bed.following(Wiring::default()).await?;
-        bed.annotate("web", "deadline", json!("3s")).await?;
         let quotas: Api<ResourceQuota> = Api::namespaced(bed.client.clone(), &bed.namespace);
         let quota: ResourceQuota = serde_json::from_value(json!({
             "metadata": { "name": "small" }, "spec": { "hard": { "pods": "1" } },
@@ -195,6 +194,8 @@ mod exhaustive {
             (doing.reason == "QuotaExceeded" && doing.message.contains("quota")).then_some(())
         })
         .await?;
+        // A deadline that was short from the start could pass before the test has seen the reason.
+        bed.annotate("web", "deadline", json!("3s")).await?;
         let temporarily = ("Blocked", "True", "BlockedTemporarily");
         wait_for_release(&bed, "web", "v1.1.0", temporarily).await?;
         // The rollback needs no short deadline.
