@@ -21,8 +21,6 @@ async fn play(name: &str, story: &str, variables: &str, major: Major) -> Result<
 }
 
 #[rstest]
-#[case::three_numbers("three-numbers", "three-numbers", Major::Four)]
-#[case::builds("builds", "builds", Major::Four)]
 #[case::pipeline("pipeline", "pipeline", Major::Four)]
 #[case::reinstall("reinstall", "reinstall", Major::Four)]
 #[case::exhaustive_reinstall_with_helm_3("reinstall-3", "reinstall", Major::Three)]

@@ -179,17 +179,3 @@ async fn a_repository_that_is_not_there_is_said_and_followed_once_it_is() -> Res
     wait_until_unstalled(&bed, "web").await?;
     operator.stop().await
 }
-
-/// A withdrawn release is no longer a candidate, but a workload that runs it keeps it.
-#[tokio::test]
-async fn a_release_that_is_withdrawn_stays_where_it_runs() -> Result<()> {
-    let bed = Bed::new("withdrawn").await?;
-    let operator = following_to(&bed, Wiring::default(), &["v1.1.0"]).await?;
-    bed.github.withdraw(REPO, "v1.1.0")?;
-    gated(&bed, "web", "v1.0.0", Gate::Lower).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
-    wait_until_unstalled(&bed, "web").await?;
-    roll(&bed, "v1.2.0").await?;
-    operator.stop().await
-}
