@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use belay_registry::{Clock, Registry, RegistryError, RegistrySettings};
+use belay_testkit::wait;
 use bytes::Bytes;
 use http::Response;
 use http_body::Frame;
@@ -214,8 +215,17 @@ async fn slow_bytes_end_by_the_deadline_of_all_requests_together(#[case] drip: b
     .await;
     let settings = RegistrySettings { timeout: Duration::from_millis(400), ..fake.settings() };
     let client = Registry::new(settings).unwrap();
-    assert_eq!(word(&client.head(&fake.image(), Some(&bob())).await), "deadline");
-    assert_eq!(fake.lines().len(), 2);
+
+    // On a busy machine, the deadline can pass before the client has asked for the token.
+    wait::until("a request for the token", wait::SOON, || async {
+        let earlier = fake.lines().len();
+        assert_eq!(word(&client.head(&fake.image(), Some(&bob())).await), "deadline");
+        let lines = fake.lines().split_off(earlier);
+        let tokens = lines.iter().filter(|line| line.contains("/token")).count();
+        if tokens == 1 { Ok(()) } else { Err(lines.join(", ")) }
+    })
+    .await
+    .unwrap();
 }
 
 #[tokio::test]

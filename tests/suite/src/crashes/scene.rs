@@ -255,7 +255,6 @@ impl Scene {
             .annotation("belay.dev/repo", "acme/web")
             .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", "1s")
-            .annotation("belay.dev/deadline", "60s")
     }
 
     /// Installs a workload as Helm does.

@@ -167,7 +167,8 @@ impl Bed {
         self.workload("web", tag)
     }
 
-    /// A Deployment that follows the repository, with short durations.
+    /// A Deployment that follows the repository, with a short bake. It has the default deadline,
+    /// so that a healthy rollout cannot miss it on a busy machine.
     pub fn workload(&self, name: &str, tag: &str) -> Workload {
         Workload::deployment(name)
             .replicas(1)
@@ -175,7 +176,6 @@ impl Bed {
             .annotation("belay.dev/repo", REPO)
             .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", "1s")
-            .annotation("belay.dev/deadline", "20s")
     }
 
     /// Creates a Deployment by POST, as `manager`.

@@ -290,3 +290,11 @@ pub async fn retag(bed: &Bed, from: &str, to: &str) -> Result<()> {
     put.send().await?.error_for_status()?;
     Ok(())
 }
+
+/// Lets a rollout of `web` fail, after the test has seen it get stuck. The deadline is short only
+/// until the verdict, so that the rollback does not have to beat it.
+pub async fn miss_deadline(bed: &Bed, tag: &str) -> Result<()> {
+    bed.annotate("web", "deadline", "5s".into()).await?;
+    wait_for_release(bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
+    bed.annotate("web", "deadline", "10m".into()).await
+}

@@ -55,7 +55,7 @@ async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator(
 #[tokio::test]
 async fn a_failed_update_says_why() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
-    let bed = Bed::installed_in(private.cluster, &["env.BELAY_DEMO_FAIL_AFTER=2s"]).await?;
+    let bed = Bed::installed_in(private.cluster, &[]).await?;
 
     play(&bed, "last-lines", Major::Four).await?;
     tokio::try_join!(

@@ -142,8 +142,7 @@ async fn a_wait_without_an_end_is_a_day_at_most(
     let bed = Bed::new("patience").await?;
     let targets = Targets::watch(&bed);
     bed.release("v1.0.0").await?;
-    // Other tests roll out fifty Deployments meanwhile, and a late pod must not cause a rollback.
-    bed.create(&bed.web("1.0.0").annotation("belay.dev/deadline", "10m"), "helm").await?;
+    bed.create(&bed.web("1.0.0"), "helm").await?;
     let operator = bed.operator()?;
     targets.healthy("web", "1.0.0").await?;
     bed.release("v1.1.0").await?;

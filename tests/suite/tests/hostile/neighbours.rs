@@ -24,8 +24,7 @@ impl Neighbours {
                 .replicas(1)
                 .image("app", &image(bed, name, 0))
                 .annotation("belay.dev/repo", &repo(name))
-                .annotation("belay.dev/bake", "1s")
-                .annotation("belay.dev/deadline", "60s");
+                .annotation("belay.dev/bake", "1s");
             bed.create(&workload, "helm").await?;
         }
         Ok(Self { names, releases: vec![0; count] })

@@ -189,7 +189,7 @@ mod exhaustive {
         .await?;
         policy.remove().await?;
         // A new generation ends the wait for the next attempt.
-        bed.annotate("web", "deadline", json!("21s")).await?;
+        bed.annotate("web", "deadline", json!("11m")).await?;
         for name in ["api", "web"] {
             bed.wait_for_healthy(name, "v1.1.0").await?;
         }

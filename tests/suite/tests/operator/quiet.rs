@@ -176,12 +176,12 @@ async fn come_to(bed: &Bed, after: After) -> Result<()> {
             stalled(bed, "web", StalledReason::RepositoryNotFound).await?;
         }
         After::OthersBroken => {
-            bed.annotate("web", "deadline", json!("2s")).await?;
             let bad = json!({ "spec": { "template": { "spec": { "containers": [
                 { "name": "sidecar", "image": "sidecar.example/proxy:never-ready" },
             ]}}}});
             bed.annotate("web", "container", json!("app")).await?;
             bed.patch("web", "helm", &bad).await?;
+            bed.annotate("web", "deadline", json!("2s")).await?;
             stalled(bed, "web", StalledReason::Broken).await?;
         }
     }

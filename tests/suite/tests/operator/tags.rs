@@ -18,7 +18,6 @@ pub(crate) fn following(name: &str, repository: &str, tag: &str) -> Workload {
         .annotation("belay.dev/range", ">=1")
         .annotation("belay.dev/fail-fast", "true")
         .annotation("belay.dev/bake", "1s")
-        .annotation("belay.dev/deadline", "20s")
 }
 
 fn repository(bed: &Bed) -> String {

@@ -17,7 +17,8 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    ask_for, ended, release, release_name, roll, rollback, wait_for_activation, wait_for_release,
+    ask_for, ended, miss_deadline, release, release_name, roll, rollback, wait_for_activation,
+    wait_for_release,
 };
 
 /// Krane reported success after 1.9 s, from the replica counts of the previous rollout.
@@ -129,7 +130,7 @@ mod exhaustive {
         let web = bed
             .web("1.0.0")
             .progress_deadline(2)
-            .annotation("belay.dev/deadline", "10s")
+            .annotation("belay.dev/deadline", "10m")
             .pod_annotation("testbed/start", "1s");
         bed.create(&web, "helm").await?;
         let operator = bed.operator()?;
@@ -138,7 +139,15 @@ mod exhaustive {
         // Kubernetes exceeds its progress deadline first, and that condition persists through the
         // rollback.
         let tag = "v1.1.0+never-ready";
-        wait_for_release(&bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
+        wait_for_activation(&bed, "web", tag, 1).await?;
+        bed.wait("Kubernetes to give up", || async {
+            let status = bed.deployments().get("web").await?.status.unwrap_or_default();
+            let conditions = status.conditions.unwrap_or_default();
+            let mut reasons = conditions.into_iter().filter_map(|condition| condition.reason);
+            reasons.find(|reason| reason == "ProgressDeadlineExceeded").context("not yet")
+        })
+        .await?;
+        miss_deadline(&bed, tag).await?;
         wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
         wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
         let own = format!("{}-failed-1", release_name(&bed, "web", tag).await?);

@@ -158,7 +158,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn a_keda_that_is_restarted_in_mid_rollout_changes_nothing() -> Result<()> {
-        let (scene, operator) = Scene::rolling_long("restarted").await?;
+        let (scene, operator) = Scene::following("restarted", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         let before = scene.until_claimed(WEB).await?;
         scene.scaling.keda.kill();

@@ -40,7 +40,7 @@ enum End {
 #[case::exhaustive_without_its_scaled_object(End::Unnamed)]
 #[tokio::test]
 async fn a_rollout_that_ends_in_another_way_leaves_no_pause(#[case] end: End) -> Result<()> {
-    let (scene, operator) = Scene::rolling_long("ends").await?;
+    let (scene, operator) = Scene::following("ends", Wiring::default()).await?;
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     match end {
@@ -90,7 +90,7 @@ mod exhaustive {
         scene.rolling("1.1.0").await?;
         scene.until_claimed(WEB).await?;
         scene.annotate(WEB, "hold", json!("true")).await?;
-        scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
+        scene.fail_and_return("1.1.0").await?;
         scene.until_dropped().await?;
         let claims: Vec<Value> = scene.claims()?.into_iter().flatten().collect();
         ensure!(claims.len() == 1, "{claims:?}");

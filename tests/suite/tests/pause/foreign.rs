@@ -44,7 +44,7 @@ async fn a_pause_that_a_person_applies_after_ours_survives_it() -> Result<()> {
     scene.until_claimed(WEB).await?;
     scene.scaling.claim(WEB, "person", Some((SCALE_IN, "true"))).await?;
     // The release fails and is rolled back.
-    scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
+    scene.fail_and_return("1.1.0").await?;
     scene.wait_for_healthy(WEB, "v1.0.0").await?;
     scene.until_dropped().await?;
     assert_eq!(scene.scaling.annotation(WEB, SCALE_IN).await?.as_deref(), Some("true"));
@@ -59,7 +59,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn a_pause_that_is_taken_away_in_mid_rollout_is_claimed_again() -> Result<()> {
-        let (scene, operator) = Scene::rolling_long("stripped").await?;
+        let (scene, operator) = Scene::following("stripped", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         let before = scene.until_claimed(WEB).await?;
         scene.scaling.annotate(WEB, SCALE_IN, Value::Null).await?;
@@ -80,7 +80,7 @@ mod exhaustive {
     /// back.
     #[tokio::test]
     async fn a_key_that_somebody_else_sets_in_mid_rollout_is_yielded() -> Result<()> {
-        let (scene, operator) = Scene::rolling_long("yielded").await?;
+        let (scene, operator) = Scene::following("yielded", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         scene.until_claimed(WEB).await?;
         scene.scaling.annotate(WEB, SCALE_IN, json!("false")).await?;

@@ -46,7 +46,7 @@ mod exhaustive {
     /// As if half of its time had gone by.
     #[tokio::test]
     async fn a_claim_whose_time_runs_out_is_renewed_while_it_rolls() -> Result<()> {
-        let (scene, operator) = Scene::rolling_long("renewed").await?;
+        let (scene, operator) = Scene::following("renewed", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         let before = scene.until_claimed(WEB).await?;
         let object = scene.scaling.objects().get(WEB).await?;

@@ -22,7 +22,7 @@ async fn a_rollout_goes_on_when_its_scaled_object_is_deleted() -> Result<()> {
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     scene.scaling.objects().delete(WEB, &DeleteParams::default()).await?;
-    scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
+    scene.fail_and_return("1.1.0").await?;
     scene.wait_for_healthy(WEB, "v1.0.0").await?;
     operator.stop().await
 }
@@ -30,7 +30,7 @@ async fn a_rollout_goes_on_when_its_scaled_object_is_deleted() -> Result<()> {
 /// Both exist, and the operator releases the one that is no longer named.
 #[tokio::test]
 async fn the_scaled_object_that_is_named_no_more_is_let_go() -> Result<()> {
-    let (scene, operator) = Scene::rolling_long("let-go").await?;
+    let (scene, operator) = Scene::following("let-go", Wiring::default()).await?;
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     scene.annotate(WEB, "scaledobject", json!("web-2")).await?;
@@ -52,7 +52,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn a_replaced_scaled_object_is_claimed_in_its_turn() -> Result<()> {
-        let (scene, operator) = Scene::rolling_long("replaced").await?;
+        let (scene, operator) = Scene::following("replaced", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         scene.until_claimed(WEB).await?;
         scene.scaling.objects().delete(WEB, &DeleteParams::default()).await?;
@@ -70,7 +70,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn naming_another_scaled_object_in_mid_rollout_moves_the_pause() -> Result<()> {
-        let (scene, operator) = Scene::rolling_long("re-pointed").await?;
+        let (scene, operator) = Scene::following("re-pointed", Wiring::default()).await?;
         scene.rolling("1.1.0").await?;
         scene.until_claimed(WEB).await?;
         scene.scaling.objects().delete(WEB, &DeleteParams::default()).await?;

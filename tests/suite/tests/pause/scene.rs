@@ -12,6 +12,7 @@ use belay_suite::{
     keda::{Change, Kind, MANAGER, Scaling},
     operator::{
         Bed, Running, Wiring, World,
+        support::miss_deadline,
         support::{wait_for_target, wired},
     },
 };
@@ -69,12 +70,6 @@ impl Scene {
         Self::following_as(prefix, wiring, |workload| workload, |object| object).await
     }
 
-    /// Like `following`, with the default wiring and a deadline that no test reaches.
-    pub(crate) async fn rolling_long(prefix: &str) -> Result<(Self, Running)> {
-        let patient = |workload: Workload| workload.annotation("belay.dev/deadline", "5m");
-        Self::following_as(prefix, Wiring::default(), patient, |object| object).await
-    }
-
     /// Like `following`, with another workload or ScaledObject.
     pub(crate) async fn following_as(
         prefix: &str,
@@ -98,6 +93,12 @@ impl Scene {
     pub(crate) async fn rolling(&self, version: &str) -> Result<()> {
         self.release(&format!("v{version}+never-ready")).await?;
         self.wait_for_image(WEB, &self.image(&format!("{version}_never-ready"))).await
+    }
+
+    /// Lets that rollout miss its deadline, and waits until Belay has applied 1.0.0 again.
+    pub(crate) async fn fail_and_return(&self, version: &str) -> Result<()> {
+        miss_deadline(self, &format!("v{version}+never-ready")).await?;
+        self.wait_for_image(WEB, &self.image("1.0.0")).await
     }
 
     /// Waits until the operator holds no pause in the namespace.

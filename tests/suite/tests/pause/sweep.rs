@@ -138,7 +138,7 @@ async fn the_claim_of_a_dead_operator_is_ended_by_the_next_one() -> Result<()> {
     let operator = Running::start(&scene, Wiring::default())?;
     operator.ready().await?;
     assert_eq!(scene.until_claimed(WEB).await?, before);
-    scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
+    scene.fail_and_return("1.1.0").await?;
     scene.until_dropped().await?;
     let claims: Vec<_> = scene.claims()?.into_iter().flatten().collect();
     ensure!(claims.len() == 1, "{claims:?}");

@@ -1,7 +1,7 @@
 //! `why` finds the first broken link on the real control plane.
 
 use anyhow::{Result, ensure};
-use belay_suite::operator::{Bed, Wiring};
+use belay_suite::operator::{Bed, Wiring, support::miss_deadline};
 use serde_json::Value;
 
 use crate::{run::Cli, shown::has};
@@ -84,7 +84,6 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
     bed.release("cli-v3.0.0").await?;
     shown(&bed, "cli-v3.0.0 is skipped", "belay.dev/tag-pattern").await?;
     bed.annotate("web", "fail-fast", Value::Null).await?;
-    bed.annotate("web", "deadline", "10m".into()).await?;
     bed.publish("v1.1.0+crash-loop")?;
     shown(&bed, "WaitingForImage: the registry does not have", "check that the build").await?;
     has(&cli(&bed, &["status"]).run().await.stderr, &["/web: v1.1.0+crash-loop WaitingForImage"])?;
@@ -100,7 +99,7 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
         has(&said, &["web is already set to ", "but only pods of 1.0.0 are ready"])?;
         again.ok()?;
     }
-    bed.annotate("web", "deadline", "8s".into()).await?;
+    miss_deadline(&bed, "v1.1.0+crash-loop").await?;
     shown(&bed, "Blocked: its rollout failed", "--allow v1.1.0+crash-loop").await?;
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;
     let status = cli(&bed, &["status", "web"]).run().await.stdout;
