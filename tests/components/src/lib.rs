@@ -16,6 +16,7 @@ mod cache;
 mod entry;
 mod error;
 mod fetch;
+mod load;
 mod npm;
 mod pin;
 mod prebuilt;
@@ -25,6 +26,7 @@ pub use crate::{
     cache::Cache,
     error::ComponentError,
     fetch::FETCHER_FEATURE,
+    load::Load,
     prebuilt::DEFAULT_KUBERNETES,
     recipe::{Binary, Component, GO_TOOLCHAIN},
 };

@@ -1,8 +1,12 @@
 //! Runs a scenario once for each crash point.
 
-use std::{sync::Arc, time::Duration, time::Instant};
+use std::{
+    sync::{Arc, LazyLock},
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, ensure};
+use belay_components::Load;
 use belay_engine::settings::Settings;
 use tokio::{sync::Semaphore, task::JoinSet};
 
@@ -14,8 +18,9 @@ use super::{
     scene::{Disturbance, Scene},
 };
 
-/// Limits concurrent namespaces across all scenarios of this process. A run mostly waits.
-static RUN_SLOTS: Semaphore = Semaphore::const_new(8);
+/// Limits concurrent namespaces across all scenarios of this process.
+static RUN_SLOTS: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(Load::of_this_machine().waiting_cases));
 /// A trace with fewer writes cannot have captured the scenario.
 const MIN_WRITES: usize = 4;
 /// How long an idle operator may leave unexpected objects before the run fails. Longer than every

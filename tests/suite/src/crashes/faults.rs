@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use belay_components::Load;
 use belay_engine::settings::Settings;
 use belay_testkit::{
     fault::{Call, Calls, Fault, Nth, Rule, Target},
@@ -30,7 +31,6 @@ use crate::random::SplitMix64;
 const OUTAGE: Duration = Duration::from_secs(6);
 /// The limit on attempts of a call during the outage.
 const MAX_ATTEMPTS: usize = 60;
-const CONCURRENCY: usize = 16;
 const SEED: u64 = 21;
 
 /// Plays the whole matrix, or a seeded sample of the given size.
@@ -55,7 +55,7 @@ pub async fn fault_matrix(
 
     let mut runs = stream::iter(cases)
         .map(|rule| async move { (rule.to_string(), play(scenario, settings, rule).await) })
-        .buffer_unordered(CONCURRENCY);
+        .buffer_unordered(Load::of_this_machine().waiting_cases);
     while let Some((case, outcome)) = runs.next().await {
         let (calls, findings) = outcome.with_context(|| format!("play {case}"))?;
         report.reached += usize::from(faults(&calls) > 0);

@@ -7,7 +7,7 @@ use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, crd};
 use belay_engine::version::VersionId;
 use belay_testkit::{
     Cluster,
-    cluster::{Options, identity::Access},
+    cluster::{Options, PrivateCluster, identity::Access},
     github::{GitHub, LimitSettings, NewRelease, Rights},
     keda::Keda,
     objects::{Workload, typed},
@@ -88,12 +88,14 @@ pub struct Bed {
 }
 
 /// Stops a world's servers when its test ends, so that they do not slow down the other tests.
-struct OwnWorld(&'static World);
+struct OwnWorld {
+    registry: &'static Registry,
+    _cluster: PrivateCluster,
+}
 
 impl Drop for OwnWorld {
     fn drop(&mut self) {
-        self.0.registry.stop();
-        self.0.cluster.stop();
+        self.registry.stop();
     }
 }
 
@@ -111,8 +113,9 @@ impl Bed {
 
     /// Like `apart`, with options for the control plane.
     pub async fn apart_with(prefix: &str, options: Options) -> Result<Self> {
-        let world = World::start(options).await?;
-        let own_world = Some(OwnWorld(world));
+        let private = PrivateCluster::start(options).await?;
+        let world: &World = Box::leak(Box::new(World::on(private.cluster).await?));
+        let own_world = Some(OwnWorld { registry: &world.registry, _cluster: private });
         Ok(Self { _own_world: own_world, ..Self::in_world(world, prefix).await? })
     }
 

@@ -5,7 +5,7 @@ use belay_api::{AnnotationPrefix, crd};
 use belay_components::Binary;
 use belay_testkit::{
     Cluster,
-    cluster::Options,
+    cluster::{Options, PrivateCluster},
     operator::chart,
     tool::{Finished, Tool},
     wait,
@@ -74,10 +74,11 @@ pub(crate) async fn crds(cluster: &Cluster) -> Result<Vec<(String, Option<String
 /// Needs its own cluster, because CRDs are cluster-scoped.
 #[tokio::test]
 async fn the_crds_and_their_objects_survive_an_uninstall() -> Result<()> {
-    let cluster = Cluster::start(Options::server_alone()).await?;
+    let private = PrivateCluster::start(Options::server_alone()).await?;
+    let cluster = private.cluster;
     let kubectl = |words: &[&str]| anyhow::Ok(cluster.tool(Binary::Kubectl)?.args(words));
-    install(&cluster, Binary::Helm3, "belay", &[]).await?.ok()?;
-    let first = crds(&cluster).await?;
+    install(cluster, Binary::Helm3, "belay", &[]).await?.ok()?;
+    let first = crds(cluster).await?;
     ensure!(first.len() == 4, "{first:?}");
     let release = json!({
         "apiVersion": "belay.dev/v1alpha1", "kind": "Release", "metadata": { "name": "web-abc1234" },
@@ -90,7 +91,7 @@ async fn the_crds_and_their_objects_survive_an_uninstall() -> Result<()> {
     })
     .await?;
     let kept = || async {
-        ensure!(crds(&cluster).await? == first, "the CRDs are others now");
+        ensure!(crds(cluster).await? == first, "the CRDs are others now");
         let text = kubectl(&["get", "release", "web-abc1234", "-o", "json"])?.ok().await?;
         let found: Value = serde_json::from_str(&text)?;
         ensure!(found["config"] == release["config"], "{found}");
@@ -102,21 +103,21 @@ async fn the_crds_and_their_objects_survive_an_uninstall() -> Result<()> {
         (Binary::Helm4, Binary::Helm3),
         (Binary::Helm3, Binary::Helm3),
     ] {
-        helm(&cluster, uninstalled_by, &["uninstall", "belay", "--no-hooks"])?.ok().await?;
+        helm(cluster, uninstalled_by, &["uninstall", "belay", "--no-hooks"])?.ok().await?;
         kept().await?;
         let deployments = kubectl(&["get", "deployments", "-o", "name"])?.ok().await?;
         ensure!(deployments.is_empty(), "left behind: {deployments}");
-        install(&cluster, installed_by, "belay", &[]).await?.ok()?;
+        install(cluster, installed_by, "belay", &[]).await?.ok()?;
         kept().await?;
     }
     // Another release name works only when asked for explicitly.
     for (major, name) in [(Binary::Helm3, "belay-three"), (Binary::Helm4, "belay-four")] {
-        let here = helm(&cluster, major, &["list", "--short"])?.ok().await?;
-        helm(&cluster, major, &["uninstall", here.trim(), "--no-hooks"])?.ok().await?;
-        let refused = install(&cluster, major, name, &[]).await?;
+        let here = helm(cluster, major, &["list", "--short"])?.ok().await?;
+        helm(cluster, major, &["uninstall", here.trim(), "--no-hooks"])?.ok().await?;
+        let refused = install(cluster, major, name, &[]).await?;
         ensure!(!refused.status.success(), "{name} took over what is not its own");
         ensure!(refused.stderr.contains("invalid ownership metadata"), "{}", refused.stderr);
-        install(&cluster, major, name, &["--take-ownership"]).await?.ok()?;
+        install(cluster, major, name, &["--take-ownership"]).await?.ok()?;
         kept().await?;
     }
     Ok(())

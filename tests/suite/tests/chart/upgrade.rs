@@ -5,7 +5,11 @@ use belay_api::{AnnotationPrefix, crd};
 use belay_components::Binary;
 use belay_dist::{Image, Platform, archive::Archive};
 use belay_suite::helms::suite;
-use belay_testkit::{Cluster, cluster::Options, operator::chart};
+use belay_testkit::{
+    Cluster,
+    cluster::{Options, PrivateCluster},
+    operator::chart,
+};
 use flate2::Compression;
 use k8s_openapi::{
     api::{apps::v1::Deployment, rbac::v1::ClusterRole},
@@ -61,14 +65,15 @@ async fn the_first_chart_is_upgraded_with_its_values(
 #[case::exhaustive_helm_4(Binary::Helm4)]
 #[tokio::test]
 async fn its_crds_and_cluster_roles_become_the_present_ones(#[case] helm: Binary) -> Result<()> {
-    let cluster = Cluster::start(Options::server_alone()).await?;
+    let private = PrivateCluster::start(Options::server_alone()).await?;
+    let cluster = private.cluster;
     let run = |words: &[&str]| {
         anyhow::Ok(cluster.tool(helm)?.args(words).args(["--namespace", "default"]))
     };
     run(&["install", RELEASE])?.arg(suite(FIRST)).ok().await?;
-    let before = crds(&cluster).await?;
+    let before = crds(cluster).await?;
     run(&["upgrade", RELEASE, "--reset-then-reuse-values"])?.arg(chart()).ok().await?;
-    ensure!(crds(&cluster).await? == before, "the CRDs were made anew");
+    ensure!(crds(cluster).await? == before, "the CRDs were made anew");
     let live: Api<CustomResourceDefinition> = Api::all(cluster.admin()?);
     for wanted in crd::all(&AnnotationPrefix::default()) {
         let found = live.get(&wanted.name_any()).await?;

@@ -13,13 +13,13 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
 
-use belay_components::{Binary, Components};
+use belay_components::{Binary, Components, Load};
 use k8s_openapi::{
     api::{
         authentication::v1::{TokenRequest, TokenRequestSpec},
@@ -32,6 +32,7 @@ use kube::{
     api::{ObjectMeta, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::{
     TestbedError,
@@ -129,15 +130,23 @@ pub struct Cluster {
     run: Arc<Run>,
 }
 
-/// A control plane for one test whose helpers need a `&'static Cluster`. Dropping this stops it.
+/// A control plane for one test. Dropping this stops it.
 #[derive(Debug)]
 pub struct PrivateCluster {
     pub cluster: &'static Cluster,
+    _permit: Option<SemaphorePermit<'static>>,
 }
 
 impl PrivateCluster {
+    /// Waits until the machine has room for it. A test that starts a second one may wait for ever.
     pub async fn start(options: Options) -> Result<Self, TestbedError> {
-        Ok(Self { cluster: Box::leak(Box::new(Cluster::start(options).await?)) })
+        static ROOM: LazyLock<Semaphore> =
+            LazyLock::new(|| Semaphore::new(Load::of_this_machine().private_clusters));
+
+        // This fails only on a semaphore that has been closed.
+        let permit = ROOM.acquire().await.ok();
+        let cluster = Box::leak(Box::new(Cluster::start(options).await?));
+        Ok(Self { cluster, _permit: permit })
     }
 }
 
@@ -162,7 +171,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts a private control plane.
+    /// Starts a control plane at once. A single test uses [`PrivateCluster`] instead.
     pub async fn start(options: Options) -> Result<Self, TestbedError> {
         install_tls_provider();
         let components = match &options.components {

@@ -192,18 +192,19 @@ async fn no_pause_outlives_the_release(
 
 #[tokio::test]
 async fn an_uninstall_without_keda_has_no_pause_to_end() -> Result<()> {
-    let cluster = Cluster::start(Options::without_nodes()).await?;
+    let private = PrivateCluster::start(Options::without_nodes()).await?;
+    let cluster = private.cluster;
     let helm = |words: &[&str]| anyhow::Ok(cluster.tool(Binary::Helm4)?.args(words));
     let chart = chart();
     helm(&["install", RELEASE, "-n", "default"])?.arg(&chart).ok().await?;
-    let job = run_job(&cluster, "default");
+    let job = run_job(cluster, "default");
     let uninstall = async {
         Ok(helm(&["uninstall", RELEASE, "-n", "default", "--timeout", "2m"])?.run().await?)
     };
     let (output, uninstalled) = tokio::try_join!(job, uninstall)?;
     uninstalled.ok()?;
     ensure!(output.stdout.is_empty(), "{}", said(&output));
-    ensure!(left(&cluster.admin()?, "default").await?.is_empty());
+    ensure!(left(cluster.admin()?, "default").await?.is_empty());
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use belay_components::Binary;
+use belay_components::{Binary, Load};
 use belay_post_renderer::{
     scan::{self, ContainerList, Manifest, ScannedWorkload},
     splice::{self, Action, Edit, EditOutcome},
@@ -27,8 +27,6 @@ use tokio::{sync::Semaphore, task::JoinSet};
 
 use self::case::{Case, Change, Owned};
 use belay_suite::helms::{self, Major, WEB};
-
-const CONCURRENCY: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verb {
@@ -420,7 +418,7 @@ async fn every_chart_keeps_all_but_the_owned_image(
     let plugins = Arc::new(plugins()?);
     let charts = charts()?;
     ensure!(charts.len() == CHARTS, "found {} charts, but CHARTS is {CHARTS}", charts.len());
-    let turns = Arc::new(Semaphore::new(CONCURRENCY));
+    let turns = Arc::new(Semaphore::new(Load::of_this_machine().busy_cases));
     let mut runs = JoinSet::new();
     for chart in charts {
         let turns = turns.clone();

@@ -19,6 +19,7 @@ mod side;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
+use belay_components::Load;
 use belay_suite::random::SplitMix64;
 use belay_testkit::{exhaustive, tool::Finished};
 use futures::{StreamExt as _, stream};
@@ -694,7 +695,8 @@ async fn belay_is_never_worse_than_plain_helm(
 ) -> Result<()> {
     let played =
         seeds.map(async |seed| play(mode, seed).await.with_context(|| format!("seed {seed}")));
-    let played: Vec<_> = stream::iter(played).buffer_unordered(2).collect().await;
+    let played: Vec<_> =
+        stream::iter(played).buffer_unordered(Load::of_this_machine().busy_cases).collect().await;
     let failures: Vec<_> =
         played.iter().filter_map(|result| Some(format!("{:#}", result.as_ref().err()?))).collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_components::{ALLOWED_VARIABLE, Component};
+use belay_components::{ALLOWED_VARIABLE, Component, Load};
 use wait_timeout::ChildExt as _;
 
 use super::{
@@ -73,8 +73,9 @@ impl Job {
         tests: &[String],
     ) -> Result<Self> {
         let mut command = cargo.child(&binary.executable);
-        // Tests that wait for servers may outnumber the cores.
-        command.args((group != Group::Units).then_some("--test-threads=6"));
+        if group.needs(Component::Kubernetes) {
+            command.arg(format!("--test-threads={}", Load::of_this_machine().tests));
+        }
         // Otherwise every failed poll would capture a backtrace. Panics keep theirs.
         command.env("RUST_LIB_BACKTRACE", "0");
         command.current_dir(&binary.folder).arg("--exact").args(tests);

@@ -10,7 +10,7 @@ mod report;
 use std::{process::ExitCode, sync::Mutex, thread, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
-use belay_components::Component;
+use belay_components::{Component, Load};
 
 pub(crate) use self::groups::Group;
 use self::{
@@ -201,11 +201,11 @@ fn jobs(
     Ok(jobs)
 }
 
-/// How many executables run at once. With three, two cores stay busy while one executable only
-/// waits. Some groups load the machine more, so that their tests would miss their deadlines.
+/// How many executables run at once.
 fn lanes(groups: &[Group]) -> usize {
-    let is_heavy = |group: &Group| matches!(group, Group::Operator | Group::Exhaustive);
-    if groups.iter().any(is_heavy) { 2 } else { 3 }
+    let load = Load::of_this_machine();
+    let is_heavy = |group: &Group| *group != Group::Smoke && group.needs(Component::Kubernetes);
+    if groups.iter().any(is_heavy) { load.heavy_executables } else { load.light_executables }
 }
 
 /// Takes jobs from the end, so that the short unit tests run beside the last long job.
