@@ -24,18 +24,42 @@ pub async fn until<T, W: Display, F>(
 where
     F: Future<Output = Result<T, W>>,
 {
-    let start = Instant::now();
+    let mut attempts = Attempts::within(within);
     loop {
-        let check_started = Instant::now();
         let last = match check().await {
             Ok(value) => return Ok(value),
             Err(last) => last.to_string(),
         };
-        if start.elapsed() >= within {
+        if !attempts.another().await {
             return Err(TestbedError::Timeout { what: what.to_owned(), within, last });
         }
+    }
+}
+
+/// The pace of [`until`], for a loop whose check cannot be a closure.
+#[derive(Debug)]
+pub struct Attempts {
+    within: Duration,
+    first: Instant,
+    latest: Instant,
+}
+
+impl Attempts {
+    pub fn within(within: Duration) -> Self {
+        let now = Instant::now();
+        Self { within, first: now, latest: now }
+    }
+
+    /// Waits for the next attempt. Returns `false` if the time is up.
+    pub async fn another(&mut self) -> bool {
+        if self.first.elapsed() >= self.within {
+            return false;
+        }
+
         // Back off from a slow server, or polling would take the CPU from what it waits for.
-        pause_for((check_started.elapsed() * 10).clamp(INTERVAL, MAX_INTERVAL)).await;
+        pause_for((self.latest.elapsed() * 10).clamp(INTERVAL, MAX_INTERVAL)).await;
+        self.latest = Instant::now();
+        true
     }
 }
 

@@ -4,7 +4,9 @@ pub mod bed;
 mod chat;
 mod desk;
 pub mod page;
+mod repeat;
 pub mod session;
+mod shell;
 pub mod shown;
 
 /// The pages that the `smoke` tests run. Together they show each main feature.

@@ -4,19 +4,19 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Stdio,
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
+use belay_testkit::wait::{self, Attempts};
+use tokio::process::Command;
 
 use super::{
     page::{Page, Step},
+    repeat::may_repeat,
+    shell::{Printed, Shell},
     shown,
 };
-
-/// Fails a hanging command. The stories of the CI jobs take six minutes on a busy machine.
-const DEADLINE: Duration = Duration::from_mins(15);
 
 /// Where and with what the commands of a page run.
 #[derive(Debug)]
@@ -36,6 +36,52 @@ impl Session {
     /// page.
     pub async fn run(&self, page: &Page) -> Result<()> {
         ensure!(!page.steps.is_empty(), "the page has no commands");
+        let mut shell = self.start_shell().await?;
+
+        let mut wrong = Vec::new();
+        for step in &page.steps {
+            let (line, command, shown) = match step {
+                Step::Command { line, command, shown } => (*line, command, shown),
+                Step::File { name, text } => {
+                    self.write_file(&mut shell, name, text).await?;
+                    continue;
+                }
+            };
+
+            // Once the page has failed, waiting would only delay the report.
+            let waits = wrong.is_empty() && may_repeat(command, shown);
+            let mut attempts = Attempts::within(if waits { wait::SOON } else { Duration::ZERO });
+            let (code, checked) = loop {
+                let printed = shell.run(command).await;
+                let Printed { code, output } = printed.with_context(|| format!("line {line}"))?;
+                let checked = shown::check(line, command, shown, &code, &output);
+                if checked.is_ok() || !attempts.another().await {
+                    println!("$ {command}\n{output}");
+                    break (code, checked);
+                }
+            };
+
+            wrong.extend(checked.err().map(|error| error.to_string()));
+            if (code != "0") != shown::fails(shown) {
+                break;
+            }
+        }
+
+        ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+        Ok(())
+    }
+
+    /// The shell copies the file, because the page may have changed its directory.
+    async fn write_file(&self, shell: &mut Shell, name: &str, text: &str) -> Result<()> {
+        let file = self.folder.join("file");
+        fs::write(&file, text).context("write a file of the page")?;
+
+        let copied = shell.run(&format!("cp '{}' '{name}'", file.display())).await?;
+        ensure!(copied.code == "0", "write {name}: {}", copied.output);
+        Ok(())
+    }
+
+    async fn start_shell(&self) -> Result<Shell> {
         let home = self.folder.join("home");
         let bin = self.folder.join("bin");
         fs::create_dir_all(&home)?;
@@ -47,12 +93,9 @@ impl Session {
         // The session gets a copy, because `kubectl config` writes to it.
         let kubeconfig = home.join("kubeconfig");
         fs::copy(&self.kubeconfig, &kubeconfig).context("copy the kubeconfig")?;
-        let script = self.folder.join("script");
-        fs::write(&script, self.script(page)?)?;
 
-        let run = tokio::process::Command::new("bash")
-            .arg(&script)
-            .current_dir(&self.work)
+        let mut bash = Command::new("bash");
+        bash.current_dir(&self.work)
             .env_clear()
             .env("HOME", &home)
             .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
@@ -60,82 +103,8 @@ impl Session {
             .env("KUBECTL_KUBERC", "false")
             // Helm and kubectl end too soon to need their garbage collected.
             .env("GOGC", "1000")
-            .envs(self.variables.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output();
-        let Ok(output) = tokio::time::timeout(DEADLINE, run).await else {
-            bail!("after {DEADLINE:?} it still ran {}", self.running_command(page));
-        };
-
-        let output = output.context("run the page's commands")?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(stderr.is_empty(), "the shell says: {stderr}");
-        self.check(page)
-    }
-
-    /// A script that runs each step in one shell, and keeps output and exit code of each.
-    fn script(&self, page: &Page) -> Result<String> {
-        // A page's alias applies to all later commands, as in an interactive shell.
-        let mut script = "shopt -s expand_aliases\n".to_owned();
-        for (number, step) in page.steps.iter().enumerate() {
-            let path = self.folder.join(number.to_string()).display().to_string();
-            let part = match step {
-                Step::File { name, text } => {
-                    fs::write(&path, text).context("write a file of the page")?;
-                    format!("cp '{path}' '{name}'\n")
-                }
-                Step::Command { command, shown, .. } => {
-                    let comparison = if shown::fails(shown) { "-ne" } else { "-eq" };
-                    format!(
-                        "{{\n{command}\n}} >'{path}.out' 2>&1 </dev/null\n_code=$?\n\
-                         echo $_code >'{path}.code'\n[ $_code {comparison} 0 ] || exit 0\n"
-                    )
-                }
-            };
-            script.push_str(&part);
-        }
-        Ok(script)
-    }
-
-    fn check(&self, page: &Page) -> Result<()> {
-        let mut wrong = Vec::new();
-        for (number, step) in page.steps.iter().enumerate() {
-            let Step::Command { line, command, shown } = step else { continue };
-            // The commands after the one that ended the script did not run.
-            let Some((code, output)) = self.printed(number) else { break };
-            println!("$ {command}\n{output}");
-            let checked = shown::check(*line, command, shown, code.trim(), &output);
-            wrong.extend(checked.err().map(|error| error.to_string()));
-        }
-
-        ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
-        let last = page.steps.iter().rposition(|step| matches!(step, Step::Command { .. }));
-        let ran = last.is_none_or(|number| self.printed(number).is_some());
-        ensure!(ran, "the shell ended before the last command");
-        Ok(())
-    }
-
-    fn printed(&self, number: usize) -> Option<(String, String)> {
-        let read = |ending: &str| {
-            let file = fs::read(self.folder.join(format!("{number}.{ending}"))).ok()?;
-            Some(String::from_utf8_lossy(&file).into_owned())
-        };
-        Some((read("code")?, read("out")?))
-    }
-
-    /// The command that is still running, with its output so far.
-    fn running_command(&self, page: &Page) -> String {
-        for (number, step) in page.steps.iter().enumerate() {
-            if let Step::Command { line, command, .. } = step
-                && self.printed(number).is_none()
-            {
-                let out = self.folder.join(format!("{number}.out"));
-                let output = fs::read_to_string(out).unwrap_or_default();
-                return format!("line {line}: `{command}`, which had printed:\n{output}");
-            }
-        }
-        "nothing".to_owned()
+            .envs(self.variables.iter().map(|(name, value)| (name, value)));
+        Shell::start(&mut bash, &self.folder).await
     }
 }
 

@@ -1,11 +1,13 @@
 //! The executor itself.
 
+use anyhow::Result;
 use belay_suite::helms::Major;
 use rstest::rstest;
 
 use super::{
     page::{Page, Step},
-    shown,
+    session::Session,
+    shown, stories,
 };
 
 fn command(line: usize, command: &str, shown: &[&str]) -> Step {
@@ -108,4 +110,51 @@ fn a_command_fails_if_and_only_if_an_error_is_shown(
     #[case] expected: bool,
 ) {
     assert_eq!(shown::check(1, "a", &[shown.to_owned()], code, shown).is_ok(), expected);
+}
+
+/// Plays commands without a cluster. The `kubectl` here prints how often it has been called.
+async fn play(commands: &str) -> Result<()> {
+    let kubectl = "kubectl() { echo >> calls; wc -l < calls; }";
+    let start = stories::read(&[])?;
+    let lacks = start.lines().find(|line| line.starts_with("$ lacks()")).unwrap_or_default();
+    let text = format!("```console\n$ {kubectl}\n{lacks}\n$ {commands}\n```\n");
+
+    let folder = tempfile::tempdir()?;
+    let kubeconfig = tempfile::NamedTempFile::new()?;
+    let session = Session {
+        folder: folder.path().to_owned(),
+        work: folder.path().to_owned(),
+        programs: Vec::new(),
+        variables: Vec::new(),
+        kubeconfig: kubeconfig.path().to_owned(),
+    };
+    session.run(&Page::read(&text, Major::Four)?).await
+}
+
+#[rstest]
+#[case::a_read("kubectl release why web\n3", true)]
+#[case::with_its_exit_code("kubectl release status web; echo \"exit $?\"\n3\nexit 0", true)]
+#[case::with_a_filter("kubectl release history web | tr 3 x\nx", true)]
+#[case::a_write("kubectl release rollback web\n3", false)]
+#[case::a_read_and_a_write("kubectl release why web && kubectl delete pod a\n3\n4", false)]
+#[case::a_workload("kubectl get deployment web\n3", false)]
+#[case::a_count("kubectl release why web | grep -c 1 || true\n0", false)]
+#[case::a_wait("kubectl release status web --until ready\n3", false)]
+#[case::marked("kubectl release why web # once\n3", false)]
+#[tokio::test]
+async fn only_a_read_is_repeated(#[case] commands: &str, #[case] passes: bool) {
+    let played = play(commands).await;
+    assert_eq!(played.is_ok(), passes, "{played:?}");
+}
+
+#[rstest]
+#[case::absent("lacks 2 kubectl release why", true)]
+#[case::present_at_first("lacks 1 kubectl release why", false)]
+#[case::a_failing_command("lacks 2 cat missing", false)]
+#[case::a_silent_command("lacks 2 true", false)]
+#[case::a_broken_pattern("lacks '(' echo a", false)]
+#[tokio::test]
+async fn an_absence_counts_only_if_its_command_works(#[case] commands: &str, #[case] passes: bool) {
+    let played = play(commands).await;
+    assert_eq!(played.is_ok(), passes, "{played:?}");
 }
