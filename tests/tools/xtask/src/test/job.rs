@@ -23,6 +23,9 @@ use crate::{
     dist::{self, PROGRAMS_VARIABLE},
 };
 
+/// Stands in place of a test's name if the executable itself has failed.
+pub(super) const WHOLE: &str = "as a whole";
+
 pub(super) struct Job {
     pub(super) group: Group,
     pub(super) name: String,
@@ -37,6 +40,8 @@ pub(super) struct Finished {
     pub(super) name: String,
     pub(super) passed: usize,
     pub(super) failures: Vec<Failure>,
+    /// The tests that failed, and then passed alone.
+    pub(super) flaky: Vec<Failure>,
     pub(super) time: Duration,
     pub(super) log: PathBuf,
 }
@@ -124,12 +129,20 @@ impl Job {
             };
             let lines: Vec<_> = text.lines().collect();
             let output = lines[lines.len().saturating_sub(20)..].join("\n");
-            failures.push(Failure { test: format!("as a whole ({ending})"), output });
+            failures.push(Failure { test: format!("{WHOLE} ({ending})"), output });
         } else if passed + failed == 0 {
             // A program without tests of its own counts as one.
             passed = 1;
         }
-        Ok(Finished { group, name, passed, failures, time: start.elapsed(), log })
+        Ok(Finished {
+            group,
+            name,
+            passed,
+            failures,
+            flaky: Vec::new(),
+            time: start.elapsed(),
+            log,
+        })
     }
 }
 

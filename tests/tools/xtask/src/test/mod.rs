@@ -1,13 +1,14 @@
 //! `cargo xtask test`: provides the servers, builds the tests, runs the chosen groups.
 
 mod executables;
+mod flaky;
 mod groups;
 mod job;
 mod output;
 mod record;
 mod report;
 
-use std::{process::ExitCode, sync::Mutex, thread, time::Duration};
+use std::{path::Path, process::ExitCode, sync::Mutex, thread, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use belay_components::{Component, Load};
@@ -104,6 +105,7 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     if finished.iter().any(|job| !job.failures.is_empty()) {
         return Ok(ExitCode::FAILURE);
     }
+    ensure!(!flaky::are_too_many(&finished), "more than {} tests were flaky", flaky::MOST);
     ensure!(!finished.is_empty(), "no test ran: check --filter, or add --all");
     if filter.is_none() {
         require_tests_in_each(&groups, &finished)?;
@@ -155,13 +157,43 @@ fn run_groups(
     };
 
     let is_alone = |job: &Job| {
-        matches!(job.group, Group::Exhaustive | Group::Soak) && ALONE.contains(&&*job.name)
+        let is_long = matches!(job.group, Group::Exhaustive | Group::Soak);
+        // A browser takes two cores while it starts.
+        job.group == Group::Browser || (is_long && ALONE.contains(&&*job.name))
     };
     let (alone, shared) = jobs.into_iter().partition(is_alone);
     report::heading();
     run_all(alone, 1, run_job)?;
     run_all(shared, lanes(groups), run_job)?;
-    finished.into_inner().map_err(|_| anyhow!("the test runner panicked"))
+
+    let mut finished = finished.into_inner().map_err(|_| anyhow!("the test runner panicked"))?;
+    repeat_failures(cargo, &binaries, &mut finished, &logs)?;
+    if let Some(record) = record.filter(|_| !flaky::are_too_many(&finished)) {
+        for repeated in finished.iter().filter(|job| !job.flaky.is_empty()) {
+            let of_group: Vec<_> =
+                finished.iter().filter(|job| job.group == repeated.group).collect();
+            record.add(repeated.group, time_if_passed(&of_group))?;
+        }
+    }
+    Ok(finished)
+}
+
+fn repeat_failures(
+    cargo: &Cargo,
+    binaries: &[TestBinary],
+    finished: &mut [Finished],
+    logs: &Path,
+) -> Result<()> {
+    for job in finished {
+        let Some(binary) = binaries.iter().find(|binary| binary.name == job.name) else { continue };
+        let group = job.group;
+        flaky::repeat_failures(job, |test| {
+            println!("running again, alone: {} {test}", binary.name);
+            let alone = Job::tests(cargo, group, binary, &[test.to_owned()])?;
+            Ok(alone.run(&logs.join("alone"))?.failures.is_empty())
+        })?;
+    }
+    Ok(())
 }
 
 /// The sum of the jobs' times, unless one of them has failed.
@@ -248,6 +280,7 @@ mod tests {
             name: "crate".to_owned(),
             passed: 3,
             failures: Vec::new(),
+            flaky: Vec::new(),
             time: Duration::ZERO,
             log: PathBuf::new(),
         }];

@@ -21,16 +21,14 @@ pub(super) fn row(job: &Finished) {
     );
 }
 
-/// The failures and the counts.
+/// The flaky tests, the failures and the counts.
 pub(super) fn summary(jobs: &[Finished]) {
     for job in jobs {
-        for failure in &job.failures {
-            println!(
-                "\nFAILED: {} {}\n  {}",
-                job.name,
-                failure.test,
-                failure.excerpt().join("\n  ")
-            );
+        let flaky = job.flaky.iter().map(|failure| ("FLAKY (it passed alone)", failure));
+        let failed = job.failures.iter().map(|failure| ("FAILED", failure));
+        for (result, failure) in flaky.chain(failed) {
+            println!("\n{result}: {} {}", job.name, failure.test);
+            println!("  {}", failure.excerpt().join("\n  "));
             println!("  whole output: {}", job.log.display());
         }
     }
@@ -38,6 +36,11 @@ pub(super) fn summary(jobs: &[Finished]) {
     let passed: usize = jobs.iter().map(|job| job.passed).sum();
     let failed: usize = jobs.iter().map(|job| job.failures.len()).sum();
     println!("\n{passed} passed, {failed} failed");
+
+    let flaky: usize = jobs.iter().map(|job| job.flaky.len()).sum();
+    if flaky > 0 {
+        println!("{flaky} flaky: find the cause of each, because it may be in the product");
+    }
 }
 
 /// Which groups have passed on the present files, in this run or an earlier one, and which have not.
