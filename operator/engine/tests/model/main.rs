@@ -5,7 +5,7 @@
 //! step. At the end the random actions stop and the model must come to rest. Then the causes of
 //! stalls are removed, and one more release must reach every workload. Last, people deploy tags
 //! such as tickets and previews, and the next patch release must still arrive. Its versions have
-//! three numbers, and `numbering` draws the other kinds.
+//! three numbers, and `searches::numbering` draws the other kinds.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
 //! the number of sequences (4 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
@@ -17,7 +17,6 @@ mod accidents;
 mod actors;
 mod chat;
 mod commits;
-mod cuts;
 mod deploy;
 mod deployment;
 mod digests;
@@ -29,7 +28,6 @@ mod jobs;
 mod keda;
 mod kubelet;
 mod namespace;
-mod numbering;
 mod odd_tags;
 mod operator;
 mod pauses;
@@ -38,6 +36,7 @@ mod random;
 mod restore;
 mod rules;
 mod scenarios;
+mod searches;
 mod situations;
 mod strategy;
 mod trouble;
@@ -224,27 +223,6 @@ fn random_sequences_keep_the_rules_and_come_to_rest() {
             .filter(|pair| !pair.0.excludes(pair.1) && !totals.pairs.contains(pair))
             .collect();
         assert!(apart.is_empty(), "never together: {apart:?}");
-    }
-}
-
-/// Long runs have found faults with these seeds, which the first `SEQUENCES` do not reach. If a
-/// change makes sequences draw differently, these seeds no longer reproduce those faults.
-#[test]
-fn rare_faults_stay_fixed() {
-    let seeds = [
-        369, 465, 469, 1589, 1776, 2576, 2621, 3295, 4569, 5876, 7665, 7702, 9024, 9773, 9982,
-        10094, 16854, 17053, 18043, 18622, 30933, 32883, 38639, 57222, 62952, 65115, 135_086,
-        153_319, 169_098, 171_955,
-    ];
-    for seed in seeds {
-        assert_eq!(
-            Sequence::new(seed, true, false).run(),
-            Ok(()),
-            "BELAY_MODEL_CALM=1 BELAY_MODEL_SEED={seed}"
-        );
-    }
-    for seed in [188, 210, 514, 2671, 4620, 4768, 5286, 11751, 12797, 18620] {
-        assert_eq!(Sequence::new(seed, false, false).run(), Ok(()), "BELAY_MODEL_SEED={seed}");
     }
 }
 

@@ -38,8 +38,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Runs what `cargo test` runs and the smoke tests, or other groups, and prints the time of
-    /// each executable.
+    /// Runs the unit tests and the smoke tests, or other groups, and prints the time of each
+    /// executable.
     Test(test::Selection),
     /// Runs .ci/run: the static checks, the default tests, and most other groups.
     Ci,

@@ -10,8 +10,12 @@ use serde::Deserialize;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Group {
-    /// What `cargo test` runs: crates by themselves, and documentation examples. Needs only Rust.
+    /// The crates by themselves. Needs only Rust.
     Units,
+    /// The examples in doc comments. Needs only Rust.
+    Examples,
+    /// The slow searches in the operator's model. Needs only Rust.
+    Searches,
     /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build.
     /// Needs git, `unshare` and user namespaces.
     // This runs beside the unit tests, because they have no deadlines to miss during its build.
@@ -73,10 +77,10 @@ impl Group {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of one test. It is that of its executable, unless its path has the word `soak` or
-    /// `exhaustive`, or a module or function that starts with `needs_GROUP`.
+    /// The group of one test. It is that of its executable, unless its path has the word `soak`,
+    /// `exhaustive` or `searches`, or a module or function that starts with `needs_GROUP`.
     pub(super) fn of_test(self, test: &str) -> Self {
-        for group in [Self::Soak, Self::Exhaustive] {
+        for group in [Self::Soak, Self::Exhaustive, Self::Searches] {
             if test.split("::").any(|name| starts_with_word(name, &group.name())) {
                 return group;
             }
@@ -106,7 +110,7 @@ impl Group {
     /// The programs that its tests start. Cargo builds only those of a test's own package.
     pub(super) fn programs(self) -> &'static [&'static str] {
         match self {
-            Self::Units | Self::Cross | Self::Fetch | Self::Openapi => &[],
+            _ if !self.has_cluster() => &[],
             Self::Packages => &["belay", "belay-operator", "kubectl-release", "dist"],
             Self::Demo | Self::Testbed => {
                 &["belay", "belay-operator", "kubectl-release", "demo", "testbed"]
@@ -123,11 +127,21 @@ impl Group {
             Component::Tools => self == Self::Tools,
             Component::Cross => self == Self::Cross,
             Component::Krew => self == Self::Krew,
-            _ => {
-                Component::CLUSTER.contains(&component)
-                    && !matches!(self, Self::Units | Self::Openapi | Self::Cross | Self::Fetch)
-            }
+            _ => Component::CLUSTER.contains(&component) && self.has_cluster(),
         }
+    }
+
+    /// Whether its tests may start a control plane.
+    pub(super) fn has_cluster(self) -> bool {
+        !matches!(
+            self,
+            Self::Units
+                | Self::Examples
+                | Self::Searches
+                | Self::Openapi
+                | Self::Cross
+                | Self::Fetch
+        )
     }
 }
 
@@ -147,6 +161,7 @@ mod tests {
     #[rstest]
     #[case(Group::Units, "a", Group::Units)]
     #[case(Group::Units, "a_non_exhaustive_enum", Group::Units)]
+    #[case(Group::Units, "searches::cuts::a", Group::Searches)]
     #[case(Group::PostRenderer, "why::needs_an_approval", Group::PostRenderer)]
     #[case(Group::Operator, "needs_krew::a", Group::Krew)]
     #[case(Group::Operator, "a::needs_keda_to_pause", Group::Keda)]

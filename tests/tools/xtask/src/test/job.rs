@@ -78,7 +78,7 @@ impl Job {
         tests: &[String],
     ) -> Result<Self> {
         let mut command = cargo.child(&binary.executable);
-        if group.needs(Component::Kubernetes) {
+        if group.has_cluster() {
             command.arg(format!("--test-threads={}", Load::of_this_machine().tests));
         }
         // Otherwise every failed poll would capture a backtrace. Panics keep theirs.

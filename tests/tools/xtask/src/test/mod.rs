@@ -216,10 +216,10 @@ fn jobs(
     }
 
     if filter.is_none() {
-        if groups.contains(&Group::Units) {
+        if groups.contains(&Group::Examples) {
             let mut examples = cargo.command();
             examples.args(["test", "--workspace", "--locked", "--doc"]);
-            jobs.push(Job::program(Group::Units, "documentation examples", examples));
+            jobs.push(Job::program(Group::Examples, "documentation examples", examples));
         }
         if groups.contains(&Group::Cross) {
             jobs.extend(
@@ -236,7 +236,7 @@ fn jobs(
 /// How many executables run at once.
 fn lanes(groups: &[Group]) -> usize {
     let load = Load::of_this_machine();
-    let is_heavy = |group: &Group| *group != Group::Smoke && group.needs(Component::Kubernetes);
+    let is_heavy = |group: &Group| *group != Group::Smoke && group.has_cluster();
     if groups.iter().any(is_heavy) { load.heavy_executables } else { load.light_executables }
 }
 
