@@ -65,4 +65,5 @@ jobs:
       with:
         persist-credentials: false
     - run: cargo xtask model --new-seeds
+    - run: cargo install --locked cargo-fuzz
     - run: cargo xtask fuzz all

@@ -45,8 +45,6 @@ pub(crate) enum Profile {
     Release,
     /// Linked like `Release`, but optimised less, for somebody who waits for an installation.
     Quick,
-    /// Optimised, with assertions.
-    Fuzz,
 }
 
 #[derive(Debug, Deserialize)]
@@ -188,7 +186,6 @@ impl Cargo {
             Profile::Debug => "--profile=dev",
             Profile::Release => "--profile=release",
             Profile::Quick => "--profile=quick",
-            Profile::Fuzz => "--profile=fuzz",
         });
 
         if matches!(profile, Profile::Release | Profile::Quick) {
@@ -269,15 +266,6 @@ impl Cargo {
     /// Kills the operator program while releases roll.
     pub(crate) fn kills(&self) -> Result<ExitCode> {
         hand_over(self.program("kills", Profile::Debug)?)
-    }
-
-    pub(crate) fn fuzz(&self, name: &str, seconds: u64, seed: Option<u64>) -> Result<Command> {
-        let mut command = self.program("fuzz", Profile::Fuzz)?;
-        command.args([name, "--seconds", &seconds.to_string()]);
-        if let Some(seed) = seed {
-            command.args(["--seed", &seed.to_string()]);
-        }
-        Ok(command)
     }
 }
 

@@ -6,6 +6,7 @@ mod check;
 mod cross;
 mod dist;
 mod downloads;
+mod fuzz;
 mod generate;
 mod soak;
 mod test;
@@ -113,14 +114,14 @@ enum Task {
     /// Makes the packages: the operator's image, archives of the programs, charts, plugins,
     /// checksums.
     Dist(dist::Options),
-    /// Feeds mutated inputs to a target, after its corpus and its old crashes.
+    /// Fuzzes a target. Needs cargo-fuzz and a C++ compiler.
     Fuzz {
-        /// The target, for example `ownership`, or `all`.
+        /// `ownership`, `post-renderer` or `all`.
         name: String,
         /// How long, for each.
         #[arg(long, default_value_t = 60)]
         seconds: u64,
-        /// Repeats the run that printed this seed.
+        /// The seed of the random mutations.
         #[arg(long)]
         seed: Option<u64>,
     },
@@ -182,7 +183,9 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::Generate { check: false } => generate::run(&cargo, generate::Mode::Write),
         Task::Bench { only, json } => cargo.bench(only.as_deref(), json),
         Task::Dist(options) => dist::run(&cargo, options),
-        Task::Fuzz { name, seconds, seed } => cargo::hand_over(cargo.fuzz(&name, seconds, seed)?),
+        Task::Fuzz { name, seconds, seed } => {
+            fuzz::run(&cargo, &name, seconds, seed).map(|()| ExitCode::SUCCESS)
+        }
         Task::Replay { file } => cargo.replay(&file),
         Task::RecordRollouts { only, out } => {
             cargo.record_rollouts(only.as_deref(), out.as_deref())

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result};
 
 use crate::{
     cargo::Cargo,
+    fuzz,
     test::{self, Group, Selection},
 };
 
@@ -20,6 +21,8 @@ const SEQUENCES_PER_ROUND: u64 = 200_000;
 /// Runs the group `soak`, and then alternates fuzzing and the model. Stops at the first failure, or
 /// once the time is up and the model has run its sequences.
 pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
+    fuzz::require_cargo_fuzz(cargo)?;
+
     let start = Instant::now();
     let limit = Duration::from_mins(minutes);
     // Each target of the fuzzer gets an eighth of the time, but between 10 s and 15 min.
@@ -34,11 +37,7 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     let mut rounds = 0;
     let mut sequences = 0;
     while start.elapsed() < limit || sequences < SEQUENCES {
-        let status = cargo.fuzz("all", fuzz_seconds, None)?.status().context("start the fuzzer")?;
-        if !status.success() {
-            return Ok(ExitCode::FAILURE);
-        }
-
+        fuzz::run(cargo, "all", fuzz_seconds, None)?;
         cargo.model(first + sequences, SEQUENCES_PER_ROUND)?;
         sequences += SEQUENCES_PER_ROUND;
         rounds += 1;
