@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 pub use self::{
     stale::{StaleCount, StaleField, StaleRevision},
-    way_back::{ReplacedImage, how_to_go_back, how_to_undo_despite_conflict},
+    way_back::{ReplacedImage, how_to_go_back, how_to_prepare, how_to_undo_despite_conflict},
 };
 use super::{
     ApplyMode, Comparison, FetchError, OwnershipError, Settings,
@@ -23,6 +23,7 @@ use super::{
     history::PreviousObject,
     item_index,
     object::{enclosing_items, is_image_field, items, kind_and_name, set_field},
+    replicas,
 };
 
 /// What to say when a release gets its first stripped revision.
@@ -79,6 +80,8 @@ pub struct Danger {
     /// Whether the rollback would lose the fields without this upgrade too. Refusing the upgrade
     /// then saves nothing.
     pub is_older: bool,
+    /// Whether the rollback would work, and lose nothing but a replica count.
+    pub is_only_a_count: bool,
     pub sentence: String,
 }
 
@@ -144,14 +147,24 @@ impl Upgrade<'_> {
         let record = self.previous.record();
         let (kind, name) = kind_and_name(object);
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or(&record.namespace);
+        let object = format!("{kind} {namespace}/{name}");
+
+        let is_only_a_count = lost == [replicas::path()];
+        let loss = if is_only_a_count {
+            // Kubernetes gives a workload without a count one replica.
+            let count = live.ok().and_then(|live| live["spec"]["replicas"].as_i64());
+            let now = count.map(|count| format!(", from {count} now")).unwrap_or_default();
+            format!("leave {object} with the default of 1 replica{now}: belay stripped the count")
+        } else {
+            let fields: Vec<_> = lost.iter().map(FieldPath::to_string).collect();
+            format!("fail or lose a field: belay stripped {} of {object}", fields.join(" and "))
+        };
         let sentence = format!(
-            "a rollback to revision {} {} fail or lose a field: belay stripped {} of {kind} \
-             {namespace}/{name} from that revision, and {cause}",
+            "a rollback to revision {} {} {loss} from that revision, and {cause}",
             record.revision,
             if is_certain { "would" } else { "may" },
-            lost.iter().map(FieldPath::to_string).collect::<Vec<_>>().join(" and "),
         );
-        Some(Danger { is_certain, is_older, sentence })
+        Some(Danger { is_certain, is_older, is_only_a_count, sentence })
     }
 
     /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay

@@ -57,6 +57,12 @@ impl Context {
         self.is_deploying() && !is_dry_run && !self.is_planning
     }
 
+    /// Whether Helm may roll back by itself if the upgrade fails. A program that embeds Helm does
+    /// not show its settings, so `belay` assumes that it does.
+    fn may_roll_back_on_failure(&self) -> bool {
+        self.parent.helm().is_none_or(|helm| helm.rollback_on_failure)
+    }
+
     /// Whether the output gets `belay`'s signature. Every revision that Helm stores does, so that
     /// the next run and `kubectl release doctor` know that the release uses `belay`. helm-diff's
     /// preview is signed like the upgrade, or it would always show a difference. With

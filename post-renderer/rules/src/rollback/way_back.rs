@@ -45,15 +45,8 @@ pub fn how_to_go_back(
     settings: &Settings,
 ) -> String {
     if replaced.is_empty() {
-        return format!(
-            "to go back, do not use `helm rollback`: upgrade with belay to the chart {} and the \
-             values from `helm get values {} -n {} --revision {} -o yaml{}`",
-            record.chart_and_version(),
-            quote(&record.name),
-            quote(&record.namespace),
-            record.revision,
-            settings.cluster_flags.for_helm(),
-        );
+        let revision = describe_revision(record, settings);
+        return format!("to go back, do not use `helm rollback`: upgrade with belay to {revision}");
     }
 
     let mut commands = Vec::new();
@@ -72,6 +65,26 @@ pub fn how_to_go_back(
     }
     commands.push(helm_rollback(record, settings));
     format!("to go back, run `{}`", commands.join(" && "))
+}
+
+/// Says how to give Helm a revision without stripped fields, to which it can always return.
+pub fn how_to_prepare(record: &Record, settings: &Settings) -> String {
+    format!(
+        "First upgrade once without this change: with Helm 4, belay and \
+         `--post-renderer-args=--mode=preserve`, to {}. Then run this upgrade again",
+        describe_revision(record, settings)
+    )
+}
+
+fn describe_revision(record: &Record, settings: &Settings) -> String {
+    format!(
+        "the chart {} and the values from `helm get values {} -n {} --revision {} -o yaml{}`",
+        record.chart_and_version(),
+        quote(&record.name),
+        quote(&record.namespace),
+        record.revision,
+        settings.cluster_flags.for_helm(),
+    )
 }
 
 /// Says how to return to a revision that has an older image than the one that the operator owns.

@@ -2,8 +2,8 @@
 //!
 //! To *strip* a field is to remove it from the manifest, so that Helm leaves its live value alone.
 //! A rollback runs no post-renderer, so it can fail on a revision from which `belay` has stripped
-//! fields. That is a warning, unless Helm is about to roll back by itself on failure. Then the
-//! upgrade is refused.
+//! fields. That is a hint, unless Helm is about to roll back by itself on failure. Then the
+//! upgrade is refused, but never for a replica count.
 //!
 //! A rollback to a revision with an older image conflicts with the operator, unless `belay` lends
 //! that image to Helm. Where it cannot, it names the flag that the rollback needs. It lends no
@@ -86,9 +86,12 @@ impl RollbackCheck<'_> {
                 let may_break = settings.apply == ApplyMode::ServerSide
                     || (rolls_back_on_failure && (*is_helm_4 || !self.decisions.kept.is_empty()));
                 if may_break && !observed.is_new_release() {
-                    report.warn([format!(
-                        "whether a rollback of this upgrade would work is unknown: {why}"
-                    )]);
+                    report.advise(Advice {
+                        is_harmful: context.may_roll_back_on_failure(),
+                        sentence: format!(
+                            "whether a rollback of this upgrade would work is unknown: {why}"
+                        ),
+                    });
                 }
                 return Ok(Vec::new());
             }
@@ -108,10 +111,7 @@ impl RollbackCheck<'_> {
         {
             // A failing rollback is only one flag away if the release was applied client-side.
             if object.record().next_apply == ApplyMode::ClientSide {
-                // `--strict` has never refused this for a chart with a hook.
-                let is_harmful = self.run.hooks.harmless.is_none();
-                let sentence = rollback::FIRST_STRIP_WARNING.to_owned();
-                report.advise(Advice { is_harmful, sentence });
+                report.hint([rollback::FIRST_STRIP_WARNING.to_owned()]);
             } else {
                 report.notes.push(rollback::FIRST_STRIP_WARNING.to_owned());
             }
@@ -203,6 +203,7 @@ impl RollbackCheck<'_> {
             }
 
             match upgrade.find_danger(settings) {
+                Some(danger) if danger.is_only_a_count => report.hint([danger.sentence]),
                 Some(danger) if danger.is_certain && !danger.is_older && rolls_back_on_failure => {
                     dangers.push(danger.sentence);
                 }
@@ -217,7 +218,7 @@ impl RollbackCheck<'_> {
         if let Some(first) = stripped.first()
             && !dangers.is_empty()
         {
-            let advice = self.how_to_go_back(first.record());
+            let advice = rollback::how_to_prepare(first.record(), settings);
             return Err(RunError::RollbackWouldFail { dangers, advice });
         }
         Ok(has_reported)
@@ -234,7 +235,8 @@ impl RollbackCheck<'_> {
             report.hint([format!("a rollback to revision {} may fail; {advice}", record.revision)]);
         } else {
             let sentence = format!("{}; {advice}", danger.sentence);
-            report.advise(Advice { is_harmful: !danger.is_older, sentence });
+            let is_harmful = !danger.is_older && self.run.context.may_roll_back_on_failure();
+            report.advise(Advice { is_harmful, sentence });
         }
     }
 

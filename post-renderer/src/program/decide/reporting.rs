@@ -1,6 +1,8 @@
 //! Puts the decisions into the report, with the warnings that concern the whole run.
 
-use belay_render_rules::{ApplyMode, ImageDecision, Settings, rollback::stripped_fields};
+use belay_render_rules::{
+    ApplyMode, ImageDecision, Settings, review::skew::Advice, rollback::stripped_fields,
+};
 
 use super::Decisions;
 use crate::{
@@ -54,11 +56,12 @@ impl Decisions<'_> {
         if let Some(NamedRisk { hook, .. }) = &run.hooks.before_rollback
             && self.strips()
         {
-            report.warn([format!(
+            let sentence = format!(
                 "{hook} runs before a rollback to this revision, which lacks the fields that belay \
                  strips. If that hook deletes their object, the rollback cannot create it again: \
                  then give belay --mode=preserve"
-            )]);
+            );
+            report.advise(Advice { is_harmful: run.context.may_roll_back_on_failure(), sentence });
         }
     }
 

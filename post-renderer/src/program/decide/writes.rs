@@ -115,8 +115,7 @@ fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Opti
             .newest_record()
             .is_ok_and(|newest| newest.record.is_install()),
         earlier_mark: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
-        // A program that embeds Helm does not show whether it rolls back by itself.
-        is_atomic: helm.is_none_or(|helm| helm.rollback_on_failure),
+        is_atomic: run.context.may_roll_back_on_failure(),
         last_helm_write: last_write_by_helm(&live.ownership),
         helm_timeout: helm.and_then(|helm| helm.timeout),
         now: run.observed.read_at?,

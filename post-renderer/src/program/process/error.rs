@@ -105,8 +105,7 @@ pub(crate) enum RunError {
     DocumentCount { before: usize, after: usize },
 
     #[error(
-        "--rollback-on-failure (--atomic) is refused, and nothing was changed: {}. Upgrade once \
-         without that flag; {advice}",
+        "--rollback-on-failure (--atomic) is refused, and nothing was changed: {}. {advice}",
         dangers.join("; ")
     )]
     RollbackWouldFail { dangers: Vec<String>, advice: String },
