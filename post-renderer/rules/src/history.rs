@@ -236,6 +236,13 @@ impl<'h> PreviousObject<'h> {
         &self.stored.chart_values
     }
 
+    /// Whether `belay` preserved an image that an operator owns, and that is now `live`. It wrote
+    /// no comment if the chart had the same image.
+    pub fn has_preserved(self, path: &FieldPath, live: &str) -> bool {
+        let Some(stored) = self.stored(path).as_str() else { return false };
+        self.chart_values().contains_key(path) || (stored == live && !self.record().is_install())
+    }
+
     /// Whether the chart rendered this value. Use it only for fields that no version of `belay` has
     /// edited without leaving a comment.
     pub fn has_rendered(self, path: &FieldPath, value: &Value) -> bool {

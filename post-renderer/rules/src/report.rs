@@ -53,7 +53,7 @@ pub struct ImageVerdict {
 }
 
 impl ImageVerdict {
-    pub(crate) fn new(question: &ImageQuestion<'_>, decision: ImageDecision, reason: &str) -> Self {
+    pub fn new(question: &ImageQuestion<'_>, decision: ImageDecision, reason: &str) -> Self {
         let ImageQuestion { kind, namespace, name, container, .. } = question;
         let chart = question.chart_image.map_or("(no image)", str::trim);
         let arrow = match decision.image() {

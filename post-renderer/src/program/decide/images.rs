@@ -1,10 +1,10 @@
 //! Asks the rules about the image of each container, and collects the images that are kept.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, mem};
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    Followed, ImageDecision, ImageVerdict, LiveState,
+    Followed, ImageDecision, ImageVerdict, LiveState, Mode,
     chart_value::ChartValue,
     kept::{self, Following, KeptImage},
     recreated,
@@ -80,6 +80,7 @@ pub(super) fn decide<'a>(
             let order = related.order_of(workload);
             let mut pod =
                 PodVerdicts { workload, order, verdicts: verdicts.collect(), is_recreated: false };
+            go_on_preserving(run, &mut pod);
             restore_deleted_version(run, related, &mut pod, report);
             pods.push(pod);
         }
@@ -101,6 +102,31 @@ pub(super) fn decide<'a>(
         accept::apply(run, related, &mut pods, report)?;
     }
     Ok(pods)
+}
+
+/// Version 0.4.0 preserved the images of a chart with a hook, so its automatic rollbacks could undo
+/// any upgrade. With a stripped revision, `belay` would begin to refuse some of those upgrades.
+fn go_on_preserving(run: &Run<'_>, pod: &mut PodVerdicts<'_>) {
+    let applies = run.settings.mode == Mode::Auto
+        && run.hooks.harmless.is_some()
+        && run.context.may_roll_back_on_failure();
+    if !applies {
+        return;
+    }
+
+    let workload = pod.workload;
+    let Ok(deployed) = &workload.previous else { return };
+    for (container, verdict) in pod.containers_mut() {
+        let path = workload.scanned.kind.image_path(&container.full_name());
+        if let ImageDecision::Strip { image } = &verdict.decision
+            && deployed.has_preserved(&path, image)
+        {
+            let decision = ImageDecision::Preserve { image: image.clone() };
+            let reason = "as in the deployed revision; --mode=strip ends that";
+            let preserved = ImageVerdict::new(&workload.question(container), decision, reason);
+            *verdict = ImageVerdict { warnings: mem::take(&mut verdict.warnings), ..preserved };
+        }
+    }
 }
 
 /// Gives a workload that does not exist the version that ran before it was deleted.
