@@ -108,6 +108,12 @@ fn patch_entry(
             HandedPart::PutBack(_) => is_helm && entry["operation"] == "Apply",
             _ => false,
         };
+        // The operator's claim below a lent image causes no conflict, and a rollback needs it.
+        let owned = keys.iter().fold(&fields, |parent, key| &parent[key]);
+        if matches!(part, HandedPart::Image(_)) && *owned != json!({}) {
+            continue;
+        }
+
         // A JSON patch can add an annotation only to an entry that still has a map of them.
         let has_annotations = fields["f:metadata"]["f:annotations"].is_object();
         if is_new_owner && has_annotations {

@@ -12,7 +12,7 @@ use belay_workload::{
     order::Order,
 };
 
-pub use super::versions::{compare, is_higher, is_same_version};
+pub use super::versions::{compare, is_higher, is_same_product, is_same_version};
 pub(crate) use super::versions::{has_version, is_pinned, rank, without_needless_digest};
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,

@@ -6,7 +6,7 @@
 //! [`belay_workload::loan`] describes what a loan looks like.
 
 use belay_ownership::Ownership;
-pub use belay_workload::loan::{BORROWER, Loan, is_borrower, owners_after_return};
+pub use belay_workload::loan::{BORROWER, Claim, Loan, is_borrower, owners_after_return};
 use belay_workload::{ContainerName, WorkloadKind, is_helm};
 use serde_json::{Value, json};
 
@@ -38,7 +38,8 @@ pub struct Ledger<'a> {
 }
 
 impl<'a> Ledger<'a> {
-    /// Reads the entries, and returns every lent image to the operator.
+    /// Reads the entries, and returns every lent image to the operator. If an image has changed
+    /// since it was lent, only what is left of the loan is removed.
     pub fn with_images_returned(live: &'a Value, kind: WorkloadKind, release_key: &str) -> Self {
         let managed_fields = &live["metadata"]["managedFields"];
         let mut ledger = Self {
@@ -50,22 +51,27 @@ impl<'a> Ledger<'a> {
 
         let ownership = Ownership::from_value(managed_fields).unwrap_or_default();
         for jobs::Image { path, list, container, image } in jobs::images(live) {
-            if let Some(loan) = Loan::find(&ownership, &path, image) {
+            if let Some(claim) = Claim::find(&ownership, &path) {
                 let is_init = list == "initContainers";
                 let container = ContainerName { is_init, name: container.to_owned() };
-                ledger.give_back(container, loan.lender.manager());
+                ledger.end_loan(container, &claim, image);
             }
         }
         ledger
     }
 
-    fn give_back(&mut self, container: ContainerName, lender: &str) {
+    fn end_loan(&mut self, container: ContainerName, claim: &Claim<'_>, live_image: &str) {
         let image = HandedPart::Image(container).keys(self.kind);
+        let is_unchanged = claim.image == live_image;
         for entry in &mut self.entries {
-            if is_entry_of(entry, lender, "Apply") {
-                set(&mut entry["fieldsV1"], &image, json!({}));
+            if is_entry_of(entry, claim.lender.manager(), "Apply") {
+                if is_unchanged {
+                    set(&mut entry["fieldsV1"], &image, json!({}));
+                } else {
+                    remove(&mut entry["fieldsV1"], &image);
+                }
             }
-            if is_entry_of(entry, BORROWER, "Update") {
+            if is_unchanged && is_entry_of(entry, BORROWER, "Update") {
                 remove(&mut entry["fieldsV1"], &image);
             }
             // A rollback that has failed leaves the annotation in Helm's other entry.
@@ -210,6 +216,19 @@ mod tests {
         assert!(!Loan::find(&ownership, &path, "till:2").unwrap().has_ended(RELEASE));
         assert!(Loan::find(&ownership, &path, "till:1").is_none());
         assert_eq!(edit(&lent, None), Ok(Some(updated())));
+    }
+
+    #[test]
+    fn the_next_upgrade_removes_the_claim_on_an_image_that_has_changed() {
+        let mut changed = edit(&updated(), Some("till:2")).unwrap().unwrap();
+        changed["spec"]["template"]["spec"]["initContainers"][0]["image"] = "till:3".into();
+
+        let upgraded = edit(&changed, None).unwrap().unwrap();
+
+        let ownership = Ownership::from_value(&upgraded["metadata"]["managedFields"]).unwrap();
+        let image = ownership.at(&FieldPath::image("initContainers", "copy"));
+        assert!(image.below.is_empty());
+        assert!(image.owners.iter().all(|owner| owner.entry.manager() == BORROWER));
     }
 
     #[test]

@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 
 pub use self::{
     stale::{StaleCount, StaleField, StaleRevision},
-    way_back::{ReplacedImage, how_to_go_back, how_to_prepare, how_to_undo_despite_conflict},
+    way_back::{
+        ReplacedImage, how_to_go_back, how_to_prepare, how_to_restore, how_to_undo_despite_conflict,
+    },
 };
 use super::{
     ApplyMode, Comparison, FetchError, OwnershipError, Settings,
@@ -108,6 +110,8 @@ pub struct Upgrade<'a> {
     pub next: Option<&'a Value>,
     /// Whether the rollback would use client-side apply, whatever the revision was applied with.
     pub rolls_back_client_side: bool,
+    /// The images that this upgrade lends to Helm. The API server does not remove those.
+    pub lent: &'a [FieldPath],
 }
 
 /// Why the live object, or who owns its fields, is unknown.
@@ -260,9 +264,9 @@ impl Upgrade<'_> {
         // survives that only under server-side apply, and only if another manager still owns it. A
         // write that changes the value takes the field from its other owners.
         if let Some(value) = path.value_in(&comparison.rendered) {
-            return self.rolls_back_client_side
-                || path.value_in(&comparison.live) != Some(value)
-                || !comparison.has_other_owner(path, settings);
+            let stays_shared = path.value_in(&comparison.live) == Some(value)
+                && comparison.has_other_owner(path, settings);
+            return self.rolls_back_client_side || !(stays_shared || self.lent.contains(path));
         }
 
         // The field goes with a list's item that this upgrade drops, unless another manager owns

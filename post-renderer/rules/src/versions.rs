@@ -53,3 +53,11 @@ pub(crate) fn without_needless_digest<'i>(image: &'i str, other: &str) -> &'i st
     }
     image.split_once('@').map_or(image, |(name, _)| name)
 }
+
+/// Whether two images differ at most in their version, or in a mirror that serves one of them.
+pub fn is_same_product(order: &Order, live: &str, chart: &str) -> bool {
+    let Some(live) = parse_image(live) else { return false };
+    let Some(chart) = parse_image(chart) else { return false };
+    live.repository().is_mirror_ignoring_prefix(chart.repository())
+        && !live.is_other_variant(&chart, order)
+}

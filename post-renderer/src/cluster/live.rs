@@ -9,7 +9,7 @@ use belay_api::{
 use belay_ownership::{Entry, FieldPath, Ownership};
 use belay_render_rules::{
     FetchError, Followed, LiveContainer, LiveObject, LiveState, Owner, OwnershipError,
-    loan::{Loan, owners_after_return},
+    loan::{Claim, Loan, owners_after_return},
     replicas::{self, Replicas},
     rollout::{Rollout, Status},
 };
@@ -299,7 +299,8 @@ impl LiveWorkload {
 
     /// Whether an earlier upgrade has lent an image that the operator has not got back.
     pub(crate) fn has_loan(&self) -> bool {
-        self.loans().next().is_some()
+        let mut paths = self.containers.iter().map(|live| self.kind.image_path(&live.name));
+        paths.any(|path| Claim::find(&self.ownership, &path).is_some())
     }
 
     /// Whether Helm still has such an image, because no rollback has ended the loan.

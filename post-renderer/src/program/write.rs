@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::{
     cluster::{Cluster, WorkloadKey, concurrently},
     program::{
-        check::AvoidedConflict,
+        check::AvoidedFailure,
         decide::WorkloadPatches,
         process::error::WriteError,
         read::{Connection, Run},
@@ -26,7 +26,7 @@ pub(super) fn carry_out(
     run: &Run<'_>,
     Connection { cluster, runtime }: &Connection,
     writes: &[WorkloadPatches<'_>],
-    avoided: Vec<AvoidedConflict>,
+    avoided: Vec<AvoidedFailure>,
     report: &mut Report,
 ) -> Result<(), WriteError> {
     // The step `decide` builds a mark only if Helm will write, so this needs no check of its own.
@@ -34,9 +34,12 @@ pub(super) fn carry_out(
 
     if run.context.is_writing() {
         let lent = runtime.block_on(update_loans(run, cluster, writes, &marked, report));
-        for AvoidedConflict { workload, advice } in avoided {
+        for AvoidedFailure { workload, advice, stops_upgrade } in avoided {
             if lent.contains(&&workload) {
                 continue;
+            }
+            if stops_upgrade {
+                return Err(WriteError::NotLent { workload: workload.to_string() });
             }
             if advice.is_harmful && run.context.cli.strict {
                 return Err(WriteError::Strict { warning: advice.sentence });

@@ -176,7 +176,7 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             undo: None,
-            applied: AppliedContainers { owned, edited, has_loan_ended: false },
+            applied: AppliedContainers { owned, edited, ..AppliedContainers::default() },
             helm_wrote: None,
             template_hash: None,
             rollout: RolloutFacts {

@@ -9,7 +9,7 @@ use crate::{
     case::{Case, DAY, HOUR, at, image},
 };
 
-use self::Event::{Accept, Helm, Replace, Update, Upgrade, Wait};
+use self::Event::{Accept, Helm, Replace, Strip, Update, Upgrade, Wait};
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
@@ -21,6 +21,8 @@ enum Event {
     Helm(&'static str),
     /// The same with `--force`.
     Replace(&'static str),
+    /// Helm returns to a revision without an image, after this version was lent to it.
+    Strip(&'static str),
     Update(&'static str),
     Wait(i64),
 }
@@ -59,6 +61,10 @@ fn play(case: &mut Case, events: &[Event]) {
                     case.strip(AnnotationKey::Release);
                 }
             }
+            Strip(lent) => {
+                case.workload().containers[0].owners.clear();
+                case.workload().applied.unreturned_image = Some(image(lent));
+            }
             Update(version) => {
                 case.publish(&format!("v{version}"));
                 case.work(100);
@@ -89,6 +95,12 @@ fn play(case: &mut Case, events: &[Event]) {
 #[case::undone_exactly(&[Accept("2.0.0"), Helm("2.0.0"), Wait(DAY), Helm("1.1.0"), Upgrade("")], "1.1.0", None)]
 #[case::a_lower_one_accepted(&[Accept("0.9.0"), Helm("0.9.0"), Upgrade("")], "0.9.0", Some("v1.1.0"))]
 #[case::a_lower_one_undone(&[Accept("0.9.0"), Helm("0.9.0"), Wait(100), Helm("1.0.0")], "1.1.0", None)]
+#[case::back_to_no_image(&[Accept("2.0.0"), Helm("2.0.0"), Strip("1.1.0")], "1.1.0", None)]
+#[case::back_to_no_image_late(&[Accept("2.0.0"), Helm("2.0.0"), Wait(DAY), Strip("1.1.0")], "1.1.0", None)]
+#[case::back_to_no_image_from_a_lower_one(&[Accept("0.9.0"), Helm("0.9.0"), Wait(100), Strip("1.1.0")], "1.1.0", None)]
+#[case::a_claim_that_the_mark_lacks(&[Accept("2.0.0"), Helm("2.0.0"), Strip("1.0.0")], "2.0.0", None)]
+#[case::a_claim_of_an_earlier_upgrade(&[Accept("2.0.0"), Helm("2.0.0"), Upgrade(""), Strip("1.1.0")], "2.0.0", None)]
+#[case::a_claim_below_another_image(&[Accept("2.0.0"), Helm("3.0.0"), Strip("1.1.0")], "3.0.0", None)]
 fn undoing_an_upgrade_leaves_the_version_that_ran_before_it(
     #[case] events: &[Event],
     #[case] version: &str,

@@ -6,7 +6,11 @@
 use belay_ownership::{FieldPath, Operation, Ownership};
 use serde::{Deserialize, Serialize};
 
-use crate::{ContainerName, LiveContainer, WorkloadKind, loan::Loan, managers::writes_manifests};
+use crate::{
+    ContainerName, LiveContainer, WorkloadKind,
+    loan::{Claim, Loan},
+    managers::writes_manifests,
+};
 
 /// The containers to which the operator last applied an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +22,10 @@ pub struct AppliedContainers {
     /// Whether a Helm rollback has ended the loan of an image without changing that image.
     #[serde(rename = "loanEnded", default, skip_serializing_if = "std::ops::Not::not")]
     pub has_loan_ended: bool,
+    /// The image that was lent, if Helm has replaced it and a rollback has then left the new one
+    /// without an owner.
+    #[serde(rename = "unreturned", default, skip_serializing_if = "Option::is_none")]
+    pub unreturned_image: Option<String>,
 }
 
 impl AppliedContainers {
@@ -42,6 +50,12 @@ impl AppliedContainers {
             let image = kind.image_path(name);
             let loan = Loan::find(ownership, &image, value);
             applied.has_loan_ended |= loan.is_some_and(|loan| loan.has_ended(release_key));
+            if loan.is_none()
+                && !ownership.entries().any(|entry| entry.has(&image))
+                && let Some(claim) = Claim::find(ownership, &image)
+            {
+                applied.unreturned_image = Some(claim.image);
+            }
 
             // When a person takes the image, the operator's entry still has the container. That
             // shows that the operator had updated it.

@@ -9,8 +9,11 @@
 //!   server from removing the image, and it stops counting when somebody changes the image.
 //! - Helm's entry also shares the annotation `release`. It loses that with the operator's next
 //!   update, or once a rollback has applied its manifest, which ends the loan.
+//!
+//! An upgrade with `--accept-image` gets a loan too, so that Helm can return to a revision without
+//! an image. The accepted image then stays without an owner, and the claim names the one to restore.
 
-use belay_ownership::{Element, Entry, FieldPath, Identity, Operation, Ownership};
+use belay_ownership::{Element, Entry, FieldPath, Identity, Literal, Operation, Ownership};
 
 /// The field manager that borrows an image.
 pub const BORROWER: &str = "helm";
@@ -37,6 +40,29 @@ impl<'a> Loan<'a> {
         let release = FieldPath::of_fields(["metadata", "annotations", release_key]);
         let mut entries = self.ownership.entries();
         !entries.any(|entry| entry.manager() == BORROWER && entry.has(&release))
+    }
+}
+
+/// A claim below an image, whether or not the image has changed since.
+#[derive(Debug, Clone)]
+pub struct Claim<'a> {
+    pub lender: Entry<'a>,
+    /// The image that was lent.
+    pub image: String,
+}
+
+impl<'a> Claim<'a> {
+    pub fn find(ownership: &'a Ownership, path: &FieldPath) -> Option<Self> {
+        for lender in ownership.at(path).below {
+            for owned in lender.paths() {
+                if let Some([Element::Value(Literal::Text(image))]) =
+                    owned.elements().strip_prefix(path.elements())
+                {
+                    return Some(Self { lender, image: image.to_string() });
+                }
+            }
+        }
+        None
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::shell::quote;
-use belay_workload::order::Order;
+use belay_workload::{loan::BORROWER, order::Order};
 
 use crate::{ImageQuestion, Settings, kept::is_higher, record::Record, tag_of};
 
@@ -65,6 +65,25 @@ pub fn how_to_go_back(
     }
     commands.push(helm_rollback(record, settings));
     format!("to go back, run `{}`", commands.join(" && "))
+}
+
+/// Says who restores the lent images that accepted ones replace, if Helm undoes the upgrade. The
+/// command writes as Helm, so that the operator does not take it for a person's choice.
+pub fn how_to_restore(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Option<String> {
+    if replaced.is_empty() {
+        return None;
+    }
+
+    let commands = replaced.iter().map(|image| {
+        let namespace = quote(image.question.namespace);
+        let arguments = format!("{} --field-manager={BORROWER} -n {namespace}", image.set_image());
+        settings.cluster_flags.kubectl(arguments)
+    });
+    Some(format!(
+        "if Helm undoes this upgrade, Belay's operator restores the version that runs now. If the \
+         operator is down, or is 0.5.0 or older, then run `{}`",
+        commands.collect::<Vec<_>>().join(" && ")
+    ))
 }
 
 /// Says how to give Helm a revision without stripped fields, to which it can always return.

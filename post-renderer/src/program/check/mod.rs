@@ -10,7 +10,7 @@ mod stale;
 mod validate;
 
 pub(super) use self::{
-    rollback::{AvoidedConflict, describe_deletion_of_all},
+    rollback::{AvoidedFailure, describe_deletion_of_all},
     validate::give_up_invalid_values,
 };
 use crate::{
@@ -31,7 +31,7 @@ pub(super) fn check_output(
     decisions: &Decisions<'_>,
     output: &[u8],
     report: &mut Report,
-) -> Result<Vec<AvoidedConflict>, RunError> {
+) -> Result<Vec<AvoidedFailure>, RunError> {
     let avoided =
         rollback::RollbackCheck { run, reader, related, decisions }.check(output, report)?;
     report.warn(record_size::find_warning(run.observed, &decisions.fields, output));

@@ -10,6 +10,7 @@
 //! other field, so a conflict on one of those only gets a hint.
 
 use belay_api::annotations::AnnotationKey;
+use belay_ownership::FieldPath;
 use belay_render_rules::{
     ApplyMode, FetchError,
     history::{History, PreviousObject},
@@ -29,7 +30,7 @@ use crate::{
     cluster::{FetchedObject, ObjectRef, WorkloadKey},
     helm::{Command, ServerSide},
     program::{
-        decide::{Decisions, rolls_back_server_side},
+        decide::{Decisions, PodVerdicts, rolls_back_server_side},
         process::error::RunError,
         read::{Connection, Reader, RelatedObjects, Run},
     },
@@ -41,11 +42,13 @@ use crate::{
 /// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
 const ROLLBACK_CHECK_MANAGER: &str = "belay-rollback-check";
 
-/// A conflict that a rollback would meet, were it not for a loan that `belay` has yet to write.
-pub(crate) struct AvoidedConflict {
+/// A failure that a rollback would meet, were it not for a loan that `belay` has yet to write.
+pub(crate) struct AvoidedFailure {
     pub(crate) workload: WorkloadKey,
     /// What to tell the user if that write fails.
     pub(crate) advice: Advice,
+    /// Whether the upgrade must not go on then, even without `--strict`.
+    pub(crate) stops_upgrade: bool,
 }
 
 pub(super) struct RollbackCheck<'a> {
@@ -61,7 +64,7 @@ impl RollbackCheck<'_> {
         &self,
         output: &[u8],
         report: &mut Report,
-    ) -> Result<Vec<AvoidedConflict>, RunError> {
+    ) -> Result<Vec<AvoidedFailure>, RunError> {
         let Run { context, observed, revisions, settings, is_helm_4, .. } = self.run;
         let helm = context.parent.helm();
         // If no Helm is visible, the command is unknown. Input from Helm 4 is checked anyway,
@@ -119,8 +122,66 @@ impl RollbackCheck<'_> {
 
         let is_in_danger = self.check_stripped(history, &stripped, output, report)?;
         report.hint(self.describe_stale_fields(&deployed, is_in_danger));
-        let objects = deployed.into_iter();
-        Ok(objects.filter_map(|previous| self.check_outdated_image(previous, report)).collect())
+
+        let mut avoided = self.check_accepted_images(&stripped, report);
+        for previous in deployed {
+            avoided.extend(self.check_outdated_image(previous, report));
+        }
+        Ok(avoided)
+    }
+
+    /// The workload that this object of a revision is, if the chart still has it.
+    fn pod_of(&self, previous: PreviousObject<'_>) -> Option<&PodVerdicts<'_>> {
+        let ObjectRef { kind, namespace, name, .. } =
+            ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
+        self.decisions.pods.iter().find(|PodVerdicts { workload, .. }| {
+            workload.name() == name
+                && workload.namespace == namespace
+                && workload.scanned.kind.as_str() == kind
+        })
+    }
+
+    /// The images of this object that `belay` is about to lend.
+    fn lent_images(&self, previous: PreviousObject<'_>) -> Vec<FieldPath> {
+        let key = self.pod_of(previous).and_then(|pod| pod.workload.key.as_ref());
+        let write = self.decisions.writes.iter().find(|write| Some(write.key) == key);
+        let Some(write) = write else { return Vec::new() };
+        write.lent.iter().map(|lent| write.key.kind.image_path(&lent.container)).collect()
+    }
+
+    /// Says what happens to the accepted images that only a loan lets Helm undo.
+    fn check_accepted_images(
+        &self,
+        stripped: &[PreviousObject<'_>],
+        report: &mut Report,
+    ) -> Vec<AvoidedFailure> {
+        let mut avoided = Vec::new();
+        let mut replaced = Vec::new();
+        for &previous in stripped {
+            if let Some(pod) = self.pod_of(previous)
+                && let Some(workload) = &pod.workload.key
+                && !pod.accepted_but_stripped(self.run, previous).is_empty()
+                && !self.lent_images(previous).is_empty()
+            {
+                replaced.extend(replaced_images(pod));
+                avoided.push(AvoidedFailure {
+                    workload: workload.clone(),
+                    advice: self.describe_failure_with_accepted_image(previous.record()),
+                    stops_upgrade: self.rolls_back_on_failure(),
+                });
+            }
+        }
+
+        report.hint(rollback::how_to_restore(&replaced, &self.run.settings));
+        avoided
+    }
+
+    /// There is no safer way to apply an accepted image, so `--strict` must not refuse it.
+    fn describe_failure_with_accepted_image(&self, record: &Record) -> Advice {
+        let replaced: Vec<_> = self.decisions.pods.iter().flat_map(replaced_images).collect();
+        let advice = rollback::how_to_go_back(record, &replaced, &self.run.settings);
+        let sentence = format!("a rollback to revision {} may fail; {advice}", record.revision);
+        Advice { is_harmful: false, sentence }
     }
 
     /// Whether Helm rolls back by itself if the upgrade fails.
@@ -182,8 +243,10 @@ impl RollbackCheck<'_> {
         for (&previous, live) in
             stripped.iter().zip(self.reader.read_objects(observed, &references))
         {
+            let lent = self.lent_images(previous);
             let upgrade = Upgrade {
                 previous,
+                lent: &lent,
                 live: live.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
                 next: next
                     .iter()
@@ -208,7 +271,7 @@ impl RollbackCheck<'_> {
                     dangers.push(danger.sentence);
                 }
                 Some(danger) => {
-                    self.report_danger(&danger, previous, report);
+                    report.advise(self.describe_danger(&danger, previous.record()));
                     has_reported = true;
                 }
                 None => {}
@@ -224,37 +287,17 @@ impl RollbackCheck<'_> {
         Ok(has_reported)
     }
 
-    fn report_danger(&self, danger: &Danger, previous: PreviousObject<'_>, report: &mut Report) {
-        let record = previous.record();
-        let advice = self.how_to_go_back(record);
-
-        // An image is accepted if an option lets the chart's image replace the running one. There
-        // is no safer way to apply such an image, so `--strict` must not refuse it.
+    fn describe_danger(&self, danger: &Danger, record: &Record) -> Advice {
         let mut verdicts = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
         if verdicts.any(|verdict| verdict.is_accepted) {
-            report.hint([format!("a rollback to revision {} may fail; {advice}", record.revision)]);
-        } else {
-            let sentence = format!("{}; {advice}", danger.sentence);
-            let is_harmful = !danger.is_older && self.run.context.may_roll_back_on_failure();
-            report.advise(Advice { is_harmful, sentence });
+            return self.describe_failure_with_accepted_image(record);
         }
-    }
 
-    fn how_to_go_back(&self, record: &Record) -> String {
-        let mut replaced = Vec::new();
-        for pod in &self.decisions.pods {
-            let workload = pod.workload;
-            for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
-                replaced.extend(workload.live_image(container).map(|live| ReplacedImage {
-                    question: workload.question(container),
-                    live,
-                    target: workload.target_name(),
-                    group: workload.upcoming_annotation(AnnotationKey::Group),
-                    order: &pod.order,
-                }));
-            }
+        let advice = rollback::how_to_go_back(record, &[], &self.run.settings);
+        Advice {
+            is_harmful: !danger.is_older && self.run.context.may_roll_back_on_failure(),
+            sentence: format!("{}; {advice}", danger.sentence),
         }
-        rollback::how_to_go_back(record, &replaced, &self.run.settings)
     }
 
     /// Whether the API server rejects the upgraded object only because of the fields that stay on
@@ -310,7 +353,7 @@ impl RollbackCheck<'_> {
         &self,
         previous: PreviousObject<'_>,
         report: &mut Report,
-    ) -> Option<AvoidedConflict> {
+    ) -> Option<AvoidedFailure> {
         let outdated = self.find_outdated_image(previous)?;
         let annotations = &previous.object()["metadata"]["annotations"];
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
@@ -325,14 +368,14 @@ impl RollbackCheck<'_> {
         }
 
         let mut avoided = None;
-        if let Some(workload) = self.find_conflict(previous, outdated) {
+        if let Some(workload) = self.find_conflict(previous) {
             let advice = self.describe_conflict(previous, outdated)?;
-            let mut writes = self.decisions.writes.iter();
-            if !writes.any(|write| write.key == workload && !write.lent.is_empty()) {
+            if self.lent_images(previous).is_empty() {
                 report.advise(advice);
                 return None;
             }
-            avoided = Some(AvoidedConflict { workload: workload.clone(), advice });
+            avoided =
+                Some(AvoidedFailure { workload: workload.clone(), advice, stops_upgrade: false });
         }
 
         if self.rolls_back_on_failure() {
@@ -342,17 +385,12 @@ impl RollbackCheck<'_> {
     }
 
     /// Returns the workload if the rollback, with this run's flags, would conflict on its image.
-    fn find_conflict(
-        &self,
-        previous: PreviousObject<'_>,
-        outdated: &KeptImage,
-    ) -> Option<&WorkloadKey> {
+    fn find_conflict(&self, previous: PreviousObject<'_>) -> Option<&WorkloadKey> {
         if self.run.settings.force_conflicts || !self.applies_server_side(previous.record()) {
             return None;
         }
 
-        let name = outdated.workload_name();
-        let pod = self.decisions.pods.iter().find(|pod| pod.workload.to_string() == name)?;
+        let pod = self.pod_of(previous)?;
         let conflicts = pod.rollback_conflicts(self.run, previous);
         if conflicts.is_empty() { None } else { pod.workload.key.as_ref() }
     }
@@ -401,6 +439,22 @@ impl RollbackCheck<'_> {
     }
 }
 
+/// The running images that accepted ones replace.
+fn replaced_images<'p>(pod: &'p PodVerdicts<'_>) -> Vec<ReplacedImage<'p>> {
+    let workload = pod.workload;
+    let mut replaced = Vec::new();
+    for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
+        replaced.extend(workload.live_image(container).map(|live| ReplacedImage {
+            question: workload.question(container),
+            live,
+            target: workload.target_name(),
+            group: workload.upcoming_annotation(AnnotationKey::Group),
+            order: &pod.order,
+        }));
+    }
+    replaced
+}
+
 fn describe_automatic_rollback(
     previous: PreviousObject<'_>,
     outdated: &KeptImage,
@@ -421,7 +475,8 @@ pub(crate) fn describe_deletion_of_all(run: &Run<'_>, reader: &Reader) -> Option
         let reference = ObjectRef::from_object(previous.object(), &run.observed.namespace);
         let read = reader.read_objects(run.observed, &[reference]).pop()?;
         let live = read.as_ref().map(|live| live.as_ref().map(|live| &live.value));
-        let upgrade = Upgrade { previous, live, next: None, rolls_back_client_side: false };
+        let upgrade =
+            Upgrade { previous, live, next: None, rolls_back_client_side: false, lent: &[] };
 
         let danger = upgrade.find_danger(&run.settings)?;
         let advice = rollback::how_to_go_back(previous.record(), &[], &run.settings);

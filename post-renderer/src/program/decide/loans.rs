@@ -3,7 +3,7 @@
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     ApplyMode, history::PreviousObject, kept::Following, loan::LentImage, record::Record,
-    rollout::Rollout,
+    rollback::stripped_fields, rollout::Rollout,
 };
 
 use super::PodVerdicts;
@@ -34,6 +34,25 @@ impl<'a> PodVerdicts<'a> {
         });
         conflicts.map(|(container, _)| container).collect()
     }
+
+    /// The containers for which `--accept-image` lets Helm write another version, and whose image
+    /// a rollback to `revision` would then try to remove.
+    pub(crate) fn accepted_but_stripped(
+        &self,
+        run: &Run<'_>,
+        revision: PreviousObject<'_>,
+    ) -> Vec<&'a Container> {
+        if run.settings.apply != ApplyMode::ServerSide || run.settings.accept_repository {
+            return Vec::new();
+        }
+
+        let kind = self.workload.scanned.kind;
+        let accepted = self.containers().filter(|(container, verdict)| {
+            verdict.is_accepted
+                && stripped_fields(revision).contains(&kind.image_path(&container.full_name()))
+        });
+        accepted.map(|(container, _)| container).collect()
+    }
 }
 
 /// Whether Helm 4 uses server-side apply for a rollback to this revision. It applies in the same
@@ -45,8 +64,7 @@ pub(crate) fn rolls_back_server_side(run: &Run<'_>, record: &Record) -> bool {
     run.is_helm_4 && (is_inherited || record.next_apply == ApplyMode::ServerSide)
 }
 
-/// Returns the images that would conflict with a rollback of this upgrade, if all of them may be
-/// lent.
+/// Returns the images on which a rollback of this upgrade would fail, if all of them may be lent.
 pub(super) fn images_to_lend(
     run: &Run<'_>,
     pod: &PodVerdicts<'_>,
@@ -55,7 +73,8 @@ pub(super) fn images_to_lend(
     let workload = pod.workload;
     let mut images = Vec::new();
     for revision in workload.revisions.iter().chain(&workload.restored_on_failure) {
-        for container in pod.rollback_conflicts(run, *revision) {
+        let conflicts = pod.rollback_conflicts(run, *revision);
+        for container in conflicts.into_iter().chain(pod.accepted_but_stripped(run, *revision)) {
             let name = container.full_name();
             if workload.following(container) == Following::No || !live.is_operators_image(&name) {
                 return Vec::new();
@@ -86,9 +105,12 @@ fn may_lend(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> bool {
         && !live.is_only_observed()
         && !pod.workload.is_only_observed();
     // The operator of version 0.3.0 takes a lent image for Helm's. It would end its pause of KEDA
-    // in the middle of a rollout, or no longer know which container to follow.
-    let misleads_operator = (live.rollout == Rollout::Unfinished && !live.has_open_loan())
-        || live.is_followed_by_ownership();
+    // in the middle of a rollout, or no longer know which container to follow. An accepted image
+    // ends that rollout anyway.
+    let is_rolling_out = live.rollout == Rollout::Unfinished
+        && !live.has_open_loan()
+        && !pod.verdicts.iter().any(|verdict| verdict.is_accepted);
+    let misleads_operator = is_rolling_out || live.is_followed_by_ownership();
 
     is_upgrade
         && !is_taken_over_early

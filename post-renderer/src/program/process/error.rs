@@ -126,6 +126,11 @@ pub(crate) enum WriteError {
     /// The annotation `helm-upgrade` could not be written, which `--strict` does not tolerate.
     #[error("--strict stops before Helm changes anything: {warning}")]
     Strict { warning: String },
+    #[error(
+        "lend the image of {workload} to Helm: belay could not write to that workload, and its \
+         report says why. Helm could not undo this upgrade, so it has not begun. Run it again"
+    )]
+    NotLent { workload: String },
     #[error("read {workload} again, so that {purpose}: {cause}")]
     Read { workload: String, purpose: String, cause: FetchError },
     #[error(

@@ -12,7 +12,7 @@ use belay_render_rules::{
     ImageQuestion, LiveState, Role,
     by_hand::{Effect, Setting},
     history::{PreviousObject, UnknownPrevious},
-    kept::Following,
+    kept::{Following, is_same_product},
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, annotations::Source,
@@ -291,12 +291,9 @@ impl<'a> Workload<'a> {
             return None;
         }
 
-        let chart: ImageRef = container.image.as_deref()?.trim().parse().ok()?;
+        let chart = container.image.as_deref()?;
         let renamed = self.dropped_containers().find(|live| {
-            let Ok(image) = live.image.parse::<ImageRef>() else { return false };
-            self.followed_now.contains(&live.name)
-                && image.repository().is_mirror_ignoring_prefix(chart.repository())
-                && !image.is_other_variant(&chart, order)
+            self.followed_now.contains(&live.name) && is_same_product(order, &live.image, chart)
         })?;
         if self.following(container) == Following::No { None } else { Some(&renamed.image) }
     }

@@ -114,11 +114,15 @@ fn repair<'a>(
     findings.set_wanted_release(release);
     if is_certain {
         let image = target.live_image();
-        let message = format!(
-            "{manager} put {image} back, so Belay returns to {}. If you meant to go back, use \
-             Belay's rollback",
-            tag(release),
-        );
+        let version = tag(release);
+        let message = if target.left_to_restore_by_helm().is_some() {
+            format!("Helm has undone its upgrade to {image}, so Belay returns to {version}")
+        } else {
+            format!(
+                "{manager} put {image} back, so Belay returns to {version}. If you meant to go \
+                 back, use Belay's rollback"
+            )
+        };
         findings.add_event(EventReason::ImageReverted, &message);
         findings.show_progress(Progress::ImageReverted, message);
     }

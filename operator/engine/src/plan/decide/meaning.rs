@@ -6,7 +6,7 @@
 //! [`Meaning`].
 
 use belay_api::{Release, gates::Verdict, reasons::ActiveReason};
-use belay_workload::is_helm;
+use belay_workload::{is_helm, loan::BORROWER};
 use jiff::Timestamp;
 
 use crate::{
@@ -64,6 +64,14 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     let Some(replaced) = target.replaced_by_other() else {
         return came_with_workload(target).then_some(Meaning::NewWorkload);
     };
+
+    if let Some(release) = target.left_to_restore_by_helm()
+        && let Some(activation) = last_activation(release)
+    {
+        let replaced = Replaced { release, activation, ..replaced };
+        let change = ForeignChange { replaced, manager: BORROWER, method: Method::Tool };
+        return Some(Meaning::Accident { change, is_certain: true });
+    }
 
     let owners = target.other_owners();
     if let [owner] = owners[..]

@@ -53,7 +53,7 @@ fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
         let run = target.active.and_then(open_activation);
         let ran_before_write = run.is_some_and(|run| run.start_time.0 < written);
         // The run of an accepted image begins only with Helm's write, but it is not an update.
-        if ran_before_write || runs_accepted(target, &mark) {
+        if ran_before_write || target.runs_accepted(&mark) {
             mark.until = mark.until.min(written);
         }
     }
@@ -76,7 +76,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
     };
     if mark.is_same_upgrade(last) {
         // A mark of version 0.1.1 has no start, and means nothing once `until` has passed.
-        if mark.start.is_some() && runs_accepted(target, mark) {
+        if mark.start.is_some() && target.runs_accepted(mark) {
             return;
         }
         if target.now <= last.until {
@@ -91,16 +91,16 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
     findings.write_when_idle(Step::annotate(target.workload, target.operator, &change));
 }
 
-/// Whether a followed container runs an image that a person has accepted for this upgrade.
-fn runs_accepted(target: &Target<'_>, mark: &UpgradeMark) -> bool {
-    target.settings.containers.iter().any(|container| mark.accepts(target.live_image_of(container)))
-}
-
 /// Ends the block of an upgrade that was undone. Accepting a lower version had blocked the one that
 /// ran.
 fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
-    let accepted = target.replaced_by_other()?.release;
-    let kept = target.kept_by_upgrade(accepted).filter(|kept| !is_same(kept, accepted))?;
+    let replaced = target.replaced_by_other()?.release;
+    let (accepted, kept) = match target.left_to_restore_by_helm() {
+        Some(kept) => (target.active?, kept),
+        None => {
+            (replaced, target.kept_by_upgrade(replaced).filter(|kept| !is_same(kept, replaced))?)
+        }
+    };
     let block = target.block(kept)?;
 
     let is_from_upgrade = block.reason == BlockedReason::RolledBackByHelm

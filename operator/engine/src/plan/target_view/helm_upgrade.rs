@@ -152,6 +152,22 @@ impl<'a> Target<'a> {
         self.has_written_during(mark, is_unasked).then_some(replaced)
     }
 
+    /// The Release that should run, if Helm has undone the last upgrade but could not take its
+    /// accepted image back, because the earlier revision has no image.
+    pub(crate) fn left_to_restore_by_helm(&self) -> Option<&'a Release> {
+        let lent = self.workload.applied.unreturned_image.as_ref()?;
+        let mark = self.upgrade_mark()?;
+        if !mark.ran_at_start(lent) || !self.runs_accepted(mark) {
+            return None;
+        }
+        self.ran_before_upgrade(mark, mark.time()).filter(|kept| !self.history.is_active(kept))
+    }
+
+    /// Whether a followed container runs an image that a person has accepted for this upgrade.
+    pub(crate) fn runs_accepted(&self, mark: &UpgradeMark) -> bool {
+        self.settings.containers.iter().any(|container| mark.accepts(self.live_image_of(container)))
+    }
+
     /// The last Release that ran here apart from the upgrade: the one that the mark names, or one
     /// that Belay has applied since the upgrade `started`.
     fn ran_before_upgrade(&self, mark: &UpgradeMark, started: Timestamp) -> Option<&'a Release> {

@@ -3,6 +3,7 @@
 //! The owner decides what Belay may do. It replaces the image of a deployment tool such as Helm
 //! without asking, but that of a person only once the annotation `adopt` names it.
 
+use belay_workload::loan::BORROWER;
 use jiff::Timestamp;
 
 use super::Target;
@@ -61,6 +62,9 @@ impl<'a> Target<'a> {
     pub(crate) fn owner_name(&self) -> &'a str {
         if self.owns_images() {
             return &self.operator.field_manager;
+        }
+        if self.left_to_restore_by_helm().is_some() {
+            return BORROWER;
         }
         self.other_owners().first().map_or(UNKNOWN_MANAGER, |owner| &owner.manager)
     }
