@@ -28,6 +28,15 @@ impl AcceptImage {
     pub fn is_given(&self) -> bool {
         *self != Self::No
     }
+
+    /// Whether the option can apply to this workload.
+    pub fn covers(&self, kind: &str, name: &str) -> bool {
+        match self {
+            Self::No => false,
+            Self::Unnamed => true,
+            Self::Named(values) => values.iter().any(|value| names_workload(value, kind, name)),
+        }
+    }
 }
 
 /// Whether a value of the option names this workload.
@@ -110,12 +119,7 @@ pub fn decide(
         decision => decision.image()?,
     };
 
-    let is_covered = match &settings.accept_image {
-        AcceptImage::No => false,
-        AcceptImage::Unnamed => true,
-        AcceptImage::Named(values) => values.iter().any(|value| names_workload(value, kind, name)),
-    };
-    if verdict.is_accepted || !is_covered {
+    if verdict.is_accepted || !settings.accept_image.covers(kind, name) {
         return None;
     }
 

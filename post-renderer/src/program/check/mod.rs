@@ -2,6 +2,7 @@
 
 mod newline;
 mod record_size;
+mod rename;
 mod replacement;
 mod review;
 mod rollback;
@@ -40,6 +41,7 @@ pub(super) fn check_output(
         report.warn(newline::find_warnings(run));
     }
     report.warn(replacement::find_warnings(run));
+    rename::check(run, reader, decisions, report);
     review::review_chart(run, related, decisions, report);
     report.hint(rollout::find_hints(run, decisions));
     Ok(avoided)

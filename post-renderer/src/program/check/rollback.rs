@@ -130,15 +130,10 @@ impl RollbackCheck<'_> {
         Ok(avoided)
     }
 
-    /// The workload that this object of a revision is, if the chart still has it.
+    /// The verdicts on this object of a revision, if it is a workload that the chart still has.
     fn pod_of(&self, previous: PreviousObject<'_>) -> Option<&PodVerdicts<'_>> {
-        let ObjectRef { kind, namespace, name, .. } =
-            ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
-        self.decisions.pods.iter().find(|PodVerdicts { workload, .. }| {
-            workload.name() == name
-                && workload.namespace == namespace
-                && workload.scanned.kind.as_str() == kind
-        })
+        let object = ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
+        self.decisions.pods.iter().find(|pod| pod.workload.is(object))
     }
 
     /// The images of this object that `belay` is about to lend.

@@ -22,7 +22,7 @@ use serde_json::json;
 
 use super::{Observed, Revisions, TargetKey};
 use crate::{
-    cluster::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
+    cluster::{AfterUpgrade, LiveWorkload, ObjectRef, WorkloadKey, WorkloadRead},
     program::Context,
     scan::{Container, ScannedWorkload},
 };
@@ -106,6 +106,12 @@ impl<'a> Workload<'a> {
 
     pub(crate) fn name(&self) -> &'a str {
         self.scanned.name.as_deref().unwrap_or("(no name)")
+    }
+
+    pub(crate) fn is(&self, object: ObjectRef<'_>) -> bool {
+        self.name() == object.name
+            && self.namespace == object.namespace
+            && self.scanned.kind.as_str() == object.kind
     }
 
     /// The live workload, if it was read and exists.

@@ -188,9 +188,9 @@ data:
 #[case::a_rename_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Server(&[Fails("2 renamed broken", ATOMIC, "kiosk/2/kiosk:1.6.0"), Warns("is refused, and nothing was changed")]),
-    Upgrade("2 renamed", DEFAULT, "stall/2/kiosk:1.0.0"),
+    Upgrade("2 renamed", DEFAULT, "stall/2/kiosk:1.0.0"), Warns("set the image's tag to 1.6.0"),
     Server(&[Warns("--revision 2")]),
-    Client(&[Silent, Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.6.0"), Silent]),
+    Client(&[Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.6.0"), Silent]),
 ])]
 #[case::exhaustive_a_chart_without_its_workload_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
