@@ -175,7 +175,7 @@ pub struct Cli {
     #[arg(
         long,
         value_name = "D",
-        default_value = "10s",
+        default_value = "30s",
         value_parser = parse_timeout,
         env = "BELAY_TIMEOUT",
         help_heading = RUN

@@ -13,9 +13,11 @@ mod write;
 
 use std::{
     env,
-    io::{self, Write as _},
+    io::{self, IsTerminal as _, Write as _},
     process::ExitCode,
 };
+
+use clap::CommandFactory as _;
 
 pub use self::process::{exit, output::FAILURE_LINE};
 use self::{
@@ -92,6 +94,12 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return print_usage(&error, under_helm, helm_id).into(),
     };
+
+    // Nobody types manifests. Standard output stays empty, because a pipe may apply it.
+    if io::stdin().is_terminal() && !under_helm {
+        let _ = write!(io::stderr(), "{}", Cli::command().render_help());
+        return Exit::Usage.into();
+    }
 
     let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
     reporter.catch_panics();

@@ -2,15 +2,16 @@
 
 use anyhow::Result;
 use belay_post_renderer::program::FAILURE_LINE;
-use belay_testkit::{Cluster, objects::Workload};
+use belay_testkit::{Cluster, objects::Workload, terminal::Pair};
 use rstest::rstest;
 use serde_json::json;
+use tokio::process::Command;
 
 use crate::{
     fake_server::{Answer, FakeServer, live},
     runs::{Belay, CHART_IMAGE, Helm, LIVE, WEB_MANIFEST, marked_manifest, operated, operated_as},
 };
-use belay_suite::helms::{Major, WEB};
+use belay_suite::helms::{Major, WEB, belay};
 
 #[rstest]
 #[tokio::test]
@@ -263,5 +264,16 @@ async fn a_record_that_may_not_be_read_is_no_error_but_told(
     let report = ended.report();
     assert!(report.contains("apply: unknown (from: ") && report.contains(why), "{report}");
     assert_eq!(server.heads().len(), if storage == "secrets" { 2 } else { 1 });
+    Ok(())
+}
+
+#[tokio::test]
+async fn in_a_terminal_without_input_it_prints_its_help() -> Result<()> {
+    let terminal = Pair::open(24, 80)?;
+
+    let ended = Command::new(belay()?).env_clear().stdin(terminal.stream()?).output().await?;
+
+    assert_eq!((ended.status.code(), &*ended.stdout), (Some(2), &b""[..]));
+    assert!(String::from_utf8(ended.stderr)?.contains("Usage: "));
     Ok(())
 }
