@@ -183,7 +183,7 @@ pub struct PodFacts {
     /// While it is being deleted: when its grace period ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ends: Option<Timestamp>,
-    /// Whether it was evicted or preempted, or its node is lost.
+    /// Whether it was evicted, preempted or rejected by a kubelet, or its node is lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disrupted: bool,
     /// Why the scheduler cannot place it.

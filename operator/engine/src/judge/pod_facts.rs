@@ -44,6 +44,7 @@ impl PodFacts {
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
             disrupted: has_status(conditions, "DisruptionTarget", "True")
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
+                || has_failed_as_replica(pod)
                 || is_node_unreachable(conditions),
             unschedulable: why_unschedulable(conditions),
             containers: containers(pod),
@@ -100,6 +101,15 @@ fn has_status(conditions: &[PodCondition], condition_type: &str, status: &str) -
 fn ready_changed(conditions: &[PodCondition]) -> Option<Timestamp> {
     let ready = find_condition(conditions, "Ready")?;
     ready.last_transition_time.as_ref().map(|time| time.0)
+}
+
+/// The containers of a Deployment or StatefulSet always restart, so only a kubelet can make such a
+/// pod fail, for example by rejecting it with `OutOfcpu`. A Job's pod also fails by its own fault.
+fn has_failed_as_replica(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    phase == Some("Failed")
+        && owners.any(|owner| matches!(&*owner.kind, "ReplicaSet" | "StatefulSet"))
 }
 
 /// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
@@ -343,7 +353,6 @@ mod tests {
     #[case::preempting(json!({"reason": "Preempting"}), true)]
     #[case::node_lost(json!({"reason": "NodeLost"}), true)]
     #[case::node_shut_down(json!({"reason": "NodeShutdown"}), true)]
-    #[case::another_reason(json!({"reason": "OutOfcpu"}), false)]
     #[case::nothing(json!({}), false)]
     #[case::node_does_not_report(
         json!({"conditions": [
@@ -368,6 +377,24 @@ mod tests {
     )]
     fn only_an_outside_cause_makes_a_pod_disrupted(#[case] status: Value, #[case] disrupted: bool) {
         assert_eq!(facts(&status).disrupted, disrupted);
+    }
+
+    #[rstest]
+    #[case("ReplicaSet", "Failed", true)]
+    #[case("StatefulSet", "Failed", true)]
+    #[case("ReplicaSet", "Pending", false)]
+    #[case("Job", "Failed", false)]
+    fn a_replica_that_a_kubelet_has_rejected_is_disrupted(
+        #[case] owner: &str,
+        #[case] phase: &str,
+        #[case] disrupted: bool,
+    ) {
+        let pod = json!({
+            "metadata": {"ownerReferences": [{"kind": owner}]},
+            "status": {"phase": phase, "reason": "UnexpectedAdmissionError"},
+        });
+        let facts = PodFacts::from_pod(&serde_json::from_value(pod).unwrap(), true);
+        assert_eq!(facts.disrupted, disrupted);
     }
 
     #[rstest]

@@ -207,6 +207,14 @@ pub(super) fn explain_unready(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
     Some(Unready { cause: why_not_started(pod), never_started: true })
 }
 
+/// Explains a rollout whose pods are missing because kubelets end them before they start.
+pub(super) fn explain_rejected(pods: &[PodFacts]) -> Option<Unready> {
+    let mut lost = pods.iter().filter(|pod| pod.is_new && pod.disrupted && !pod.deleting);
+    let pod = lost.find(|pod| !pod.containers.iter().any(ContainerFacts::has_run))?;
+    let cause = format!("pod {} never started: its node has rejected it", pod.name);
+    Some(Unready { cause, never_started: true })
+}
+
 /// Whether a followed container has run in this pod. It does not count if the only containers that
 /// have run are init containers, and they have all succeeded.
 fn has_release_started(pod: &PodFacts, limits: &RolloutLimits) -> bool {

@@ -4,6 +4,8 @@
 //! **A version has arrived once the operator has judged it healthy, and all pods are of the present
 //! template and available.** The verdict alone is not enough, because Helm may have changed the
 //! template since. For the same reason, a failure from before Helm's last write may be over.
+//!
+//! Like the operator, the waits do not demand a further pod for which no node has room.
 
 use belay_api::{
     AnnotationPrefix, Release,
@@ -13,18 +15,19 @@ use belay_api::{
 use belay_engine::{
     advice::failure,
     history::{
-        analysis_failure, condition, has_finished_rollout, is_proven, last_activation,
-        must_roll_back, open_activation,
+        analysis_failure, condition, has_finished_rollout, is_proven, is_written_by_other,
+        last_activation, must_roll_back, open_activation,
     },
-    judge::RolloutFacts,
+    judge::{PodFacts, RolloutFacts},
     observed::WorkloadFacts,
 };
 use jiff::Timestamp;
 
 use super::{
     live::{LiveWorkload, parse_workload},
-    obstacle::{TroubledPod, note_message},
+    obstacle::{TroubledPod, newest_pods, note_message},
     plan::followed_containers,
+    pods::pod_facts,
     summary::TargetSummary,
 };
 use crate::read::Snapshot;
@@ -44,7 +47,11 @@ pub struct WorkloadState {
     rollout: Option<RolloutFacts>,
     /// The problem of a pod of the present template.
     trouble: Option<String>,
+    /// The pods of that template, apart from those that are being replaced.
+    pods: Vec<PodFacts>,
     helm_wrote: Option<Timestamp>,
+    /// When the operator last judged the active Release.
+    judged: Option<Timestamp>,
     /// Whether the status is still about an earlier image, or about a deleted workload.
     is_status_stale: bool,
     /// Whether the operator will never judge the image, as with one for debugging.
@@ -78,8 +85,11 @@ impl WorkloadState {
             && summary.progressing.is_none()
             && (is_at_rest || note_message(status, Note::SourceUnread).is_some());
 
+        let pods = newest_pods(snapshot).map(pod_facts);
         Self {
             rollout: Some(rollout),
+            pods: pods.filter(|pod| !pod.deleting && !pod.disrupted).collect(),
+            judged: snapshot.active_release().and_then(time_of_verdict),
             trouble: pod.map(|pod| pod.line.log_line()),
             helm_wrote,
             is_status_stale,
@@ -89,7 +99,29 @@ impl WorkloadState {
 
     /// Whether all pods are of the present template and available, and none has a problem.
     pub fn is_settled(&self) -> bool {
-        self.rollout.as_ref().is_none_or(RolloutFacts::is_settled) && self.trouble.is_none()
+        let has_all_pods = self.rollout.as_ref().is_none_or(RolloutFacts::is_settled);
+        (has_all_pods && self.trouble.is_none()) || self.only_lacks_room()
+    }
+
+    /// Whether the rollout has finished, and all pods are ready but those that fit on no node.
+    fn only_lacks_room(&self) -> bool {
+        let Some(rollout) = &self.rollout else { return false };
+        // Kubernetes never calls a rollout finished if such a pod was added during it.
+        let has_finished = has_finished(rollout) || self.judged > self.helm_wrote;
+        let mut unready = self.pods.iter().filter(|pod| !pod.ready).peekable();
+
+        has_finished
+            && rollout.is_observed()
+            && !rollout.is_unfinished()
+            && rollout.available > 0
+            && unready.peek().is_some()
+            && unready.all(|pod| pod.unschedulable.is_some())
+    }
+
+    /// Whether the pods have come up `since` a failure. The operator then judges them again.
+    fn has_recovered(&self, since: Option<Timestamp>) -> bool {
+        let last_ready = self.pods.iter().filter_map(|pod| pod.ready_changed).max();
+        self.is_settled() && since.is_some() && last_ready >= since
     }
 
     /// Judges the version that the workload has. `release` is its Release, if it has one.
@@ -101,7 +133,11 @@ impl WorkloadState {
             if analysis_failure(release).is_some() {
                 return Arrival::Failed(why);
             }
-            let since = condition(release, "Healthy").map(|healthy| healthy.last_transition_time.0);
+            // Belay rolls its own update back, whatever the pods do afterwards.
+            let since = time_of_verdict(release);
+            if is_written_by_other(release) && self.has_recovered(since) {
+                return Arrival::Pending;
+            }
             return self.fail_unless_corrected(why, since);
         }
 
@@ -110,6 +146,9 @@ impl WorkloadState {
             return Arrival::Pending;
         }
         if let Some(why) = self.reported_failure(summary) {
+            if self.has_recovered(summary.since) {
+                return Arrival::Pending;
+            }
             return self.fail_unless_corrected(why, summary.since);
         }
 
@@ -142,10 +181,23 @@ impl WorkloadState {
     }
 }
 
+fn time_of_verdict(release: &Release) -> Option<Timestamp> {
+    let healthy = condition(release, "Healthy").filter(|healthy| healthy.status != "Unknown")?;
+    Some(healthy.last_transition_time.0)
+}
+
+/// Whether Kubernetes has called the last rollout finished. Only a Deployment has this condition.
+fn has_finished(rollout: &RolloutFacts) -> bool {
+    rollout
+        .progressing
+        .as_ref()
+        .is_none_or(|condition| condition.reason == "NewReplicaSetAvailable")
+}
+
 /// Whether the rollout of the present template has finished, and too few of its pods are left.
 fn has_lost_pods(rollout: &RolloutFacts) -> bool {
-    let reason = rollout.progressing.as_ref().map(|condition| condition.reason.as_str());
-    reason == Some("NewReplicaSetAvailable")
+    rollout.progressing.is_some()
+        && has_finished(rollout)
         && rollout.is_observed()
         && rollout.updated > 0
         && !rollout.is_unfinished()
@@ -206,10 +258,14 @@ mod tests {
             "type": "Healthy", "status": "False", "reason": "DeadlineExceeded", "message": "",
             "lastTransitionTime": REPORTED,
         });
+        let active = json!({
+            "type": "Active", "status": "True", "reason": "WrittenByOther", "message": "",
+            "lastTransitionTime": BEFORE,
+        });
         let run = json!({ "ordinal": 1, "startTime": BEFORE, "verdict": verdict });
         let release = json!({
             "metadata": {}, "config": { "targetName": "till", "revisions": [] },
-            "status": { "activations": [run], "conditions": [healthy] },
+            "status": { "activations": [run], "conditions": [active, healthy] },
         });
         from_value(release).unwrap()
     }
@@ -242,6 +298,22 @@ mod tests {
         WorkloadState { trouble: Some(String::new()), ..rolling([2, 1, 1], helm_wrote) }
     }
 
+    fn ready_since(time: &str) -> WorkloadState {
+        let pod = PodFacts { ready: true, ready_changed: time.parse().ok(), ..PodFacts::default() };
+        WorkloadState { pods: vec![pod], ..finished(1, BEFORE) }
+    }
+
+    /// Adds a replica for which no node has room, and perhaps one that is only unready.
+    fn without_room(mut workload: WorkloadState, has_unready_pod: bool) -> WorkloadState {
+        let rollout = workload.rollout.as_mut().unwrap();
+        rollout.desired_replicas += 1;
+        rollout.replicas += 1;
+        rollout.updated += 1;
+        workload.pods.push(PodFacts { unschedulable: Some(String::new()), ..PodFacts::default() });
+        workload.pods.extend(has_unready_pod.then(PodFacts::default));
+        WorkloadState { trouble: Some(String::new()), judged: REPORTED.parse().ok(), ..workload }
+    }
+
     fn unseen() -> WorkloadState {
         WorkloadState { is_status_stale: true, ..finished(1, BEFORE) }
     }
@@ -258,6 +330,28 @@ mod tests {
     #[case::helm_has_left_the_pods("Failed", Some("Healthy"), finished(0, AFTER), Some(false))]
     #[case::failed("Broken", Some("Failed"), rolling([2, 1, 1], BEFORE), Some(false))]
     #[case::failed_and_corrected("Broken", Some("Failed"), rolling([2, 1, 1], AFTER), None)]
+    #[case::failed_and_recovered("Broken", Some("Failed"), ready_since(AFTER), None)]
+    #[case::failed_although_ready("Broken", Some("Failed"), ready_since(BEFORE), Some(false))]
+    #[case::no_room_afterwards(
+        "Ready",
+        Some("Healthy"),
+        without_room(finished(1, AFTER), false),
+        Some(true)
+    )]
+    #[case::no_room_since_the_update("Ready", Some("Healthy"), without_room(rolling([1, 1, 1], BEFORE), false), Some(true))]
+    #[case::no_room_for_new_values("Ready", Some("Healthy"), without_room(rolling([1, 1, 1], AFTER), false), None)]
+    #[case::no_room_for_any(
+        "Ready",
+        Some("Healthy"),
+        without_room(finished(0, BEFORE), false),
+        None
+    )]
+    #[case::no_room_and_unready(
+        "Ready",
+        Some("Healthy"),
+        without_room(finished(1, BEFORE), true),
+        None
+    )]
     #[case::first_install_hangs("Broken", None, rolling([1, 1, 0], BEFORE), Some(false))]
     #[case::first_install_is_corrected("Broken", None, rolling([2, 1, 0], AFTER), None)]
     #[case::ready_on_the_earlier_image("Ready", None, unseen(), None)]

@@ -187,12 +187,7 @@ impl TroubledPod {
     /// Finds the pods with a problem. Pods of a Deployment's older revisions are left out, because
     /// they are about to be deleted. Those of a StatefulSet count: they can block its rollout.
     pub fn find_all(snapshot: &Snapshot) -> Vec<Self> {
-        // The ReplicaSets are sorted with the newest revision first.
-        let newest = snapshot.replica_sets.items().first();
-        let pods = snapshot.pods.items().iter();
-        pods.filter(|pod| newest.is_none_or(|newest| is_owned_by_replica_set(pod, newest)))
-            .filter_map(Self::from_pod)
-            .collect()
+        newest_pods(snapshot).filter_map(Self::from_pod).collect()
     }
 
     fn from_pod(pod: &Pod) -> Option<Self> {
@@ -230,6 +225,14 @@ impl TroubledPod {
             status => explain::<HealthyReason>(status),
         }
     }
+}
+
+/// The pods of a Deployment's newest revision, or all pods of another workload.
+pub fn newest_pods(snapshot: &Snapshot) -> impl Iterator<Item = &Pod> {
+    // The ReplicaSets are sorted with the newest revision first.
+    let newest = snapshot.replica_sets.items().first();
+    let pods = snapshot.pods.items().iter();
+    pods.filter(move |pod| newest.is_none_or(|newest| is_owned_by_replica_set(pod, newest)))
 }
 
 /// Whether the ReplicaSet owns the pod.

@@ -243,7 +243,7 @@ impl Judge<'_> {
             Some(_) => return None,
             None => {
                 let lost = known_pods.iter().find(|pod| pod.is_new && pod.disrupted)?;
-                format!("pod {} was evicted, or its node is lost", lost.name)
+                format!("pod {} was evicted or rejected, or its node is lost", lost.name)
             }
         };
         Some(Disruption { reason: HealthyReason::BakeUnstable, cause })

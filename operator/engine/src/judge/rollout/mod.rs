@@ -231,7 +231,8 @@ impl Judge<'_> {
     }
 
     fn why_unready(&self, progress: &Progress) -> Unready {
-        if let Some(unready) = pods::explain_unready(self.known_pods(), self.limits) {
+        let unready = pods::explain_unready(self.known_pods(), self.limits);
+        if let Some(unready) = unready.or_else(|| pods::explain_rejected(self.known_pods())) {
             return unready;
         }
 
