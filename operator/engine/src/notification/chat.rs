@@ -118,8 +118,7 @@ impl Chat {
 
 /// Whether an event is only a step of a CI job, of which a chat hears the failure and the return.
 fn is_in_jobs_log(event: &Event) -> bool {
-    event.situation.is_left_to_job
-        && matches!(event.kind, EventKind::Crashing | EventKind::Restored)
+    event.situation.is_left_to_job && event.kind == EventKind::Crashing
 }
 
 /// Gives an event a line, unless the last line about its group says the same of another member.

@@ -78,6 +78,7 @@ impl Setback {
         let is_same_version = abandoned_version(event) == Some(&self.version);
         match event.kind {
             EventKind::Resumed => event.situation.is_left_to_job && is_first,
+            EventKind::Restored => event.from.as_ref() == Some(&self.version) && is_first,
             EventKind::Stalled => {
                 is_open
                     && is_first
@@ -105,7 +106,8 @@ impl Setback {
 
         match event.kind {
             EventKind::RolledBack => self.add_rollback(event),
-            EventKind::Resumed => return self.add_end(event),
+            EventKind::Resumed => return self.add_end(event, event.situation.returned_to.as_ref()),
+            EventKind::Restored => return self.add_end(event, event.to.as_ref()),
             // The failure's own line says all that a stall left to a CI job could.
             EventKind::Stalled
                 if !is_first_event && abandoned_version(event) == Some(&self.version) => {}
@@ -142,21 +144,21 @@ impl Setback {
         }
     }
 
-    /// Takes in the end of a failure that was left to a CI job. Helm returns all members at once,
-    /// so the first one speaks for the group. A later commit gets its line once it is healthy.
-    fn add_end(&mut self, event: &Event) -> Option<Turn> {
+    /// Takes in the end of a failure that was left to Helm. Helm returns all members at once, so
+    /// the first one speaks for the group. A later commit gets its line once it is healthy.
+    fn add_end(&mut self, event: &Event, returned_to: Option<&String>) -> Option<Turn> {
         if self.stage == Stage::RolledBack {
             return None;
         }
         let failure = self.tell();
-        self.stage = Stage::RolledBack;
 
-        let returned_to = event.situation.returned_to.clone().filter(|to| *to != self.version);
-        if returned_to.is_some() {
+        // If the pods have only recovered, Helm may still undo its upgrade.
+        if returned_to.is_some_and(|to| *to != self.version) {
+            self.stage = Stage::RolledBack;
             self.untold = Some(Event {
                 kind: EventKind::RolledBack,
                 from: Some(self.version.clone()),
-                to: returned_to,
+                to: returned_to.cloned(),
                 from_label: None,
                 ..event.clone()
             });

@@ -160,3 +160,20 @@ fn a_chat_hears_of_the_failure_and_of_the_return() {
 
     insta::assert_snapshot!(text.join("\n"));
 }
+
+#[rstest]
+fn a_chat_hears_that_helm_has_undone_a_healthy_commit(#[values(false, true)] is_group: bool) {
+    let commits @ [_, running, undone, ..] = COMMITS[1];
+    let mut shop = shop_with(commits, is_group);
+    shop.chat = Some(Channel::default());
+    shop.upgrade(running, undone);
+    assert_eq!(shop.outcome(), undone);
+
+    shop.helm_writes(running);
+    assert_eq!(shop.outcome(), running);
+
+    let chat = shop.read_chat();
+    let [update, undoing] = chat.lines().collect::<Vec<_>>()[..] else { panic!("{chat}") };
+    assert!(update.contains("was updated"), "{chat}");
+    assert!(undoing.contains(&format!("Helm has undone its upgrade to {undone}")), "{chat}");
+}

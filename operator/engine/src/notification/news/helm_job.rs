@@ -13,9 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, has_reason};
 use crate::{
-    history::{
-        activations, condition, is_begun_by_helm, is_proven, last_activation, must_roll_back, tag,
-    },
+    history::{condition, is_begun_by_helm, is_proven, last_activation, tag},
     notification::{Event, EventKind},
 };
 
@@ -38,7 +36,6 @@ impl NotifiedTarget<'_> {
             }
             EventKind::Stalled => is_broken && self.runs_image_of_helm(),
             EventKind::Resumed => is_broken && self.is_from_helm,
-            EventKind::Restored => release.is_some_and(|release| self.follows_failure(release)),
             _ => false,
         };
         if event.kind == EventKind::Resumed && event.situation.is_left_to_job {
@@ -49,16 +46,6 @@ impl NotifiedTarget<'_> {
     /// A workload whose first rollout has failed has no Release yet.
     fn runs_image_of_helm(&self) -> bool {
         self.active_release().map_or(self.is_from_helm, is_run_by_helm)
-    }
-
-    /// Whether a version that Helm has deployed has failed between this Release's last two runs.
-    fn follows_failure(&self, release: &Release) -> bool {
-        let [.., replaced, _] = activations(release) else { return false };
-        self.releases.iter().any(|other| {
-            must_roll_back(other)
-                && is_run_by_helm(other)
-                && last_activation(other).is_some_and(|run| run.start_time > replaced.start_time)
-        })
     }
 
     /// The version that stays, if the `running` one has been healthy before. Helm's revision may

@@ -6,6 +6,7 @@ use belay_api::{
     conditions::{APPROVAL_REQUESTED, AVAILABLE},
     gates::Verdict,
     reasons::{ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason},
+    release::Activation,
     rollback::Driver,
     target::{Gate, TargetStatus},
 };
@@ -211,20 +212,29 @@ impl NotifiedTarget<'_> {
         Some(self.advise(event, &TargetStatus::default(), steps))
     }
 
-    /// Announces that Belay has put a version back after a tool replaced it. Whoever ran that may
-    /// have meant to go back, and must learn how to do that. It is not the next step, because the
-    /// target is healthy.
+    /// Announces that a version runs again after a tool replaced it. Unless Helm has undone an
+    /// accepted image, whoever ran the tool may have meant to go back, and must learn how to do
+    /// that. It is not the next step, because the target is healthy.
     fn restore_event(&self, before: &Release, after: &Release) -> Option<Event> {
         let [.., replaced, run] = activations(after) else { return None };
         let manager = changed_by(after, replaced)
             .filter(|manager| is_helm(manager) || is_kubectl(manager))?;
         let is_new = last_activation(before).is_none_or(|last| last.ordinal != run.ordinal);
-        let is_put_back = matches!(began(after, run), Began::Repair | Began::Restore);
-        if !is_new || !is_put_back {
+        let cause = began(after, run);
+        if !is_new || !matches!(cause, Began::Repair | Began::Restore | Began::Undone) {
             return None;
         }
 
         let active = condition(after, "Active")?;
+        if let Some(undone) = self.accepted_since(after, replaced) {
+            let event = self.event(EventKind::Restored, Some(undone), Some(tag(after)), active);
+            let cause = clip_cause(&format!("Helm has undone its upgrade to {undone}"));
+            return Some(Event { cause, ..event });
+        }
+        if cause == Began::Undone {
+            return None;
+        }
+
         let from_version = None;
         let advice = if is_helm(&manager) {
             "if you meant to go back, use `kubectl release rollback` instead of Helm"
@@ -234,9 +244,21 @@ impl NotifiedTarget<'_> {
         let event = self.event(EventKind::Restored, from_version, Some(tag(after)), active);
         Some(Event {
             cause: clip_cause(&format!("{manager} replaced the image")),
-            advice: (!event.situation.is_left_to_job).then(|| advice.to_owned()),
+            advice: Some(advice.to_owned()),
             ..event
         })
+    }
+
+    /// The version that Helm has deployed with `--accept-image` in place of this run of a Release.
+    fn accepted_since(&self, release: &Release, replaced: &Activation) -> Option<&str> {
+        let mut others = self.releases.iter().filter(|other| name(other) != name(release));
+        let accepted = others.find(|other| {
+            last_activation(other).is_some_and(|run| {
+                Some(&run.start_time) >= replaced.end_time.as_ref()
+                    && began(other, run) == Began::Accepted
+            })
+        })?;
+        Some(tag(accepted))
     }
 
     fn availability_event(&self, before: &Release, after: &Release) -> Option<Event> {
