@@ -6,7 +6,8 @@
 //! with exit code 1 if one of its images has a bad fate.
 //!
 //! The pod annotations `testbed/start` and `testbed/stop`, for example `4s`, delay startup and
-//! termination.
+//! termination. A shell can change the fate of a running pod by giving it the annotation
+//! `testbed/become`, with a word such as `crash-loop` or `ready`.
 //!
 //! One kubelet serves all nodes of a [`Cluster`]. Another can handle the pods with a label, on any
 //! node: see [`operator`](crate::operator).
@@ -385,9 +386,11 @@ impl SharedState {
         let mut due = Vec::new();
         let mut is_all = true;
         for (key, pod) in &inner.pods {
-            let instruction = match (inner.instructions.get(key), inner.pace) {
+            let new_fate = pod.annotations().get("testbed/become").map(|word| Fate::of_image(word));
+            let told = inner.instructions.get(key).copied().or(new_fate.map(Instruction::Become));
+            let instruction = match (told, inner.pace) {
                 _ if pod.metadata.deletion_timestamp.is_some() => None,
-                (Some(instruction), _) => Some(*instruction),
+                (Some(instruction), _) => Some(instruction),
                 (None, Pace::AtOnce) => {
                     Some(migration_exit(pod).map_or(Instruction::Go, Instruction::Exit))
                 }
@@ -516,12 +519,15 @@ fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Du
     };
     let is_ready = containers.iter().all(|container| container["ready"] == true);
     let ready = if is_ready { "True" } else { "False" };
-    let start_time = match pod.status.as_ref().and_then(|status| status.start_time.as_ref()) {
-        Some(time) if step > 0 => json!(time),
-        _ => json!(now),
+    let previous = pod.status.clone().unwrap_or_default();
+    let start_time = previous.start_time.map_or_else(|| json!(now), |time| json!(time));
+    // A kubelet dates a condition from the last change of its status.
+    let condition = |kind: &str, status: &str| {
+        let mut conditions = previous.conditions.iter().flatten();
+        let same = conditions.find(|old| old.type_ == kind && old.status == status);
+        let since = same.map_or_else(|| json!(now), |same| json!(same.last_transition_time));
+        json!({ "type": kind, "status": status, "lastTransitionTime": since })
     };
-    let condition =
-        |kind, status| json!({ "type": kind, "status": status, "lastTransitionTime": now });
     let status = json!({
         "phase": phase,
         "startTime": start_time,
@@ -557,6 +563,20 @@ mod tests {
         assert_eq!(status(&pod("app:1"), Instruction::Go, 0).0["phase"], "Running");
         assert_eq!(status(&pod("app:1"), Instruction::Exit(0), 0).0["phase"], "Succeeded");
         assert_eq!(status(&pod("app:1"), Instruction::Exit(7), 0).0["phase"], "Failed");
+    }
+
+    #[test]
+    fn a_condition_keeps_its_time_until_its_status_changes() {
+        const ACCEPTED: &str = "2026-01-01T00:00:00Z";
+        let unready = json!({ "type": "Ready", "status": "False", "lastTransitionTime": ACCEPTED });
+        let mut pod = pod("app:1");
+        pod.status = typed(&json!({ "startTime": ACCEPTED, "conditions": [unready] })).ok();
+
+        for (fate, is_kept) in [(Fate::CrashLoop, true), (Fate::Ready, false)] {
+            let (status, _) = status(&pod, Instruction::Become(fate), 0);
+            assert_eq!(status["startTime"], ACCEPTED);
+            assert_eq!(status["conditions"][3]["lastTransitionTime"] == ACCEPTED, is_kept);
+        }
     }
 
     #[test]
