@@ -1,7 +1,5 @@
 # A job for GitHub Actions that deploys each commit's chart and image in one rollout, and undoes both if they fail.
-# It needs Helm 3 or 4, kubectl, jq, and the rights in rights.yaml. docs/guide/ci.md explains it.
-# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true". A crashing commit then fails after about
-# half a minute instead of ten minutes, but so does a good one whose Secret or database arrives late.
+# It needs Helm 3 or 4, kubectl, the rights in rights.yaml, and belay.dev/mode: manual. docs/guide/ci.md explains it.
 name: Deploy the commit
 on:
   push:
@@ -18,8 +16,8 @@ jobs:
       # The name of the Helm release.
       RELEASE: web
       NAMESPACE: shop
-      # The workloads that get this commit's image, for example: web worker statefulset/queue cronjob/report
-      WORKLOADS: web
+      # The name of the Deployment. In a group, any member will do.
+      TARGET: web
       # The folder that serves the files of `cargo xtask dist`.
       BELAY_DOWNLOADS: https://downloads.example/belay
       BELAY_VERSION: 0.5.0
@@ -28,7 +26,7 @@ jobs:
       PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
     steps:
     - uses: actions/checkout@v5
-    # These three steps build the image. Yours can differ, but must have pushed it when they end.
+    # These four steps build the image. Yours can differ, but must have pushed it when they end.
     - uses: docker/login-action@v3
       with:
         registry: ghcr.io
@@ -40,7 +38,15 @@ jobs:
         images: ghcr.io/${{ github.repository }}
         # This makes a tag such as sha-37ac90e.
         tags: type=sha
+    - name: Look for the image of an earlier attempt
+      # A second build would give the same tag another digest.
+      id: earlier
+      if: github.run_attempt != '1'
+      env:
+        IMAGE: ${{ steps.image.outputs.tags }}
+      run: if docker buildx imagetools inspect "$IMAGE"; then echo built=true >> "$GITHUB_OUTPUT"; fi
     - uses: docker/build-push-action@v6
+      if: steps.earlier.outputs.built != 'true'
       with:
         context: .
         push: true
@@ -68,8 +74,9 @@ jobs:
         kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
         printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
         echo "KUBECONFIG=$kubeconfig" >> "$GITHUB_ENV"
-    - name: Stop unless this commit is the newest
+    - name: Stop a second attempt unless its commit is the newest
       # Belay cannot recognise an old commit whose job was cancelled, because that commit has never run.
+      if: github.run_attempt != '1'
       run: |
         newest=$(git ls-remote origin "$GITHUB_REF" | cut -f1)
         if [ "$newest" != "$GITHUB_SHA" ]; then
@@ -81,36 +88,17 @@ jobs:
         TAG: ${{ steps.image.outputs.version }}
       run: |
         export HELM_NAMESPACE=$NAMESPACE
-        upgrade() {
-          helm upgrade --install "$RELEASE" ./chart -f values.yaml --set-string "image.tag=$TAG" "$@" --post-renderer belay \
-            --post-renderer-args=--strict --post-renderer-args=--accept-image="${WORKLOADS// /,}"
-        }
-        ask_belay() {
-          for workload in ${WORKLOADS//deployment\//}; do
-            kubectl release deploy "${workload/\//.}" "$TAG" --namespace "$NAMESPACE" --by-helm "$1" || return
-          done
-        }
-        undo() {
-          last=$(helm history "$RELEASE" --output json | jq 'last | select(.status != "pending-upgrade") | .revision')
-          if [ -z "$before" ] || [ "$last" != "$own" ]; then echo "This job has nothing to undo."; return; fi
-          # With server-side apply, an autoscaler's replica count could stop the rollback halfway.
-          method=$(helm get metadata "$RELEASE" --revision "$before" --output json | jq --raw-output .applyMethod)
-          rollback=(helm rollback "$RELEASE" "$before")
-          if [ "$method" = ssa ]; then rollback+=(--force-conflicts); fi
-          # If the wait times out, Helm still calls the failed commit the deployed one. A second rollback corrects that.
-          "${rollback[@]}" --wait || "${rollback[@]}"
-        }
+        # With Helm 4's server-side apply, an autoscaler's replica count could stop a rollback halfway.
+        force=$(helm get metadata "$RELEASE" -o yaml 2>&1 | sed -n 's/^applyMethod: ssa$/--force-conflicts/p')
 
-        ask_belay --dry-run
-        if upgrade --dry-run=server 2>&1 | grep "Belay's migration, the CronJob" > /dev/null; then
-          echo "::error::This commit adds belay.dev/before, whose migration Helm would skip. Use github-image.yaml."
-          exit 1
+        kubectl release deploy "$TARGET" "$TAG" --namespace "$NAMESPACE" --by-helm --dry-run
+        helm upgrade --install "$RELEASE" ./chart -f values.yaml --set-string "image.tag=$TAG" --atomic ${force:+"$force"} \
+          --post-renderer belay --post-renderer-args=--accept-image --post-renderer-args=--mode=preserve
+        upgraded=$(helm get metadata "$RELEASE" -o yaml)
+        kubectl release deploy "$TARGET" "$TAG" --namespace "$NAMESPACE" --by-helm --wait && exit || code=$?
+
+        # Only 3 says that the commit has failed. And if somebody has rolled back already, that must stay.
+        if [ "$code" = 3 ] && [ "$(helm get metadata "$RELEASE" -o yaml)" = "$upgraded" ]; then
+          helm rollback "$RELEASE" --wait ${force:+"$force"}
         fi
-
-        installed=$(helm list --deployed --failed --pending --filter "^$RELEASE\$" --short)
-        history=$(if [ -n "$installed" ]; then helm history "$RELEASE" --output json; else echo '[]'; fi)
-        own=$(jq 'last.revision + 1' <<< "$history")
-        before=$(jq 'map(select(.status == "deployed")) | last.revision // empty' <<< "$history")
-        upgrade || { undo; exit 1; }
-        # Only 3 says that the commit has failed. After any other error, its outcome is unknown.
-        ask_belay --wait || { code=$?; if [ "$code" = 3 ]; then undo; fi; exit "$code"; }
+        exit "$code"

@@ -25,7 +25,7 @@ jobs:
       PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
     steps:
     - uses: actions/checkout@v5
-    # These three steps build the image. Yours can differ, but must have pushed it when they end.
+    # These four steps build the image. Yours can differ, but must have pushed it when they end.
     - uses: docker/login-action@v3
       with:
         registry: ghcr.io
@@ -37,7 +37,15 @@ jobs:
         images: ghcr.io/${{ github.repository }}
         # This makes a tag such as sha-37ac90e.
         tags: type=sha
+    - name: Look for the image of an earlier attempt
+      # A second build would give the same tag another digest.
+      id: earlier
+      if: github.run_attempt != '1'
+      env:
+        IMAGE: ${{ steps.image.outputs.tags }}
+      run: if docker buildx imagetools inspect "$IMAGE"; then echo built=true >> "$GITHUB_OUTPUT"; fi
     - uses: docker/build-push-action@v6
+      if: steps.earlier.outputs.built != 'true'
       with:
         context: .
         push: true
@@ -58,8 +66,9 @@ jobs:
         kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
         printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
         echo "KUBECONFIG=$kubeconfig" >> "$GITHUB_ENV"
-    - name: Stop unless this commit is the newest
+    - name: Stop a second attempt unless its commit is the newest
       # Belay cannot recognise an old commit whose job was cancelled, because that commit has never run.
+      if: github.run_attempt != '1'
       run: |
         newest=$(git ls-remote origin "$GITHUB_REF" | cut -f1)
         if [ "$newest" != "$GITHUB_SHA" ]; then

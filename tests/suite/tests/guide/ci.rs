@@ -7,16 +7,17 @@ use std::{
     process::Output,
 };
 
-use anyhow::{Context as _, Result, ensure};
-use belay_components::Binary;
+use anyhow::{Context as _, Result, bail, ensure};
+use belay_components::{Binary, Load};
 use belay_dist::{Platform, archive::Archive, sha256};
 use belay_suite::{helms::Major, programs::beside_test};
 use belay_testkit::{
     Cluster,
     cluster::{Options, PrivateCluster},
+    exhaustive,
 };
 use flate2::Compression;
-use futures::future::try_join_all;
+use futures::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use rstest::rstest;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -30,6 +31,24 @@ while read -r line; do export "$line"; done < "$GITHUB_ENV"
 while read -r line; do PATH="$line:$PATH"; done < "$GITHUB_PATH"
 "#;
 
+/// Does what GitHub's runner does with a step. Of the actions, only the build leaves a trace.
+fn to_shell(step: &Value) -> Result<String> {
+    let commands = match (step["run"].as_str(), step["uses"].as_str()) {
+        (Some(commands), _) => commands,
+        (_, Some(action)) if action.starts_with("docker/build-push-action") => "docker push",
+        _ => return Ok(String::new()),
+    };
+    let condition = match step["if"].as_str() {
+        None => "true",
+        Some("github.run_attempt != '1'") => r#"[ "$GITHUB_RUN_ATTEMPT" != 1 ]"#,
+        Some("steps.earlier.outputs.built != 'true'") => {
+            r#"! grep -qs built=true "$GITHUB_OUTPUT""#
+        }
+        Some(other) => bail!("this test cannot evaluate `{other}`"),
+    };
+    Ok(format!("if {condition}; then (\n{commands}\n); fi{NEXT_STEP}"))
+}
+
 struct Job {
     variables: Value,
     script: String,
@@ -42,9 +61,7 @@ impl Job {
         let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
         if let Some(jobs) = file["jobs"].as_object() {
             let job = jobs.values().next().context("no job")?;
-            let steps = items(&job["steps"]);
-            let steps = steps.iter().filter_map(|step| step["run"].as_str());
-            let script = steps.flat_map(|step| ["(\n", step, "\n)", NEXT_STEP]).collect();
+            let script = items(&job["steps"]).iter().map(to_shell).collect::<Result<_>>()?;
             return Ok(Self { variables: job["env"].clone(), script });
         }
         let job = &file["deploy"];
@@ -165,13 +182,15 @@ impl Pipelines {
     }
 }
 
+const ALL_KINDS_AND_LOGS: [&str; 2] =
+    ["kinds={Deployment,StatefulSet,CronJob}", "failureLogs.enabled=true"];
+
 #[rstest]
 #[tokio::test]
 async fn a_commits_chart_and_image_arrive_and_leave_together(
     #[values(Major::Three, Major::Four)] helm: Major,
 ) -> Result<()> {
-    let values = ["kinds={Deployment,StatefulSet,CronJob}", "failureLogs.enabled=true"];
-    let pipelines = Pipelines::start(helm, &values).await?;
+    let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
     pipelines.bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;
 
     // This story runs alone, because a long message in the chat only counts its last lines.
@@ -180,18 +199,21 @@ async fn a_commits_chart_and_image_arrive_and_leave_together(
     let count = |text: &str| chat.iter().filter(|line| line.contains(text)).count();
     let expected = [("72c1fa8", 2), ("stalled", 0), ("instead of Helm", 0), ("Belay tries", 0)];
     assert_eq!(expected.map(|(text, _)| (text, count(text))), expected, "{chat:#?}");
-
-    try_join_all(["people", "group", "autoscaler"].map(|name| pipelines.play(name))).await?;
-    pipelines.play("no-operator").await
+    Ok(())
 }
 
 #[rstest]
 #[tokio::test]
-async fn a_job_lets_belay_deploy_each_image(
-    #[values(Major::Three, Major::Four)] helm: Major,
+async fn the_jobs_cope_with_people_and_with_the_rest_of_the_chart(
+    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
 ) -> Result<()> {
-    let pipelines = Pipelines::start(helm, &[]).await?;
-    try_join_all(["image", "two-steps"].map(|name| pipelines.play(name))).await.map(drop)
+    let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
+    let stories =
+        ["people", "group", "autoscaler", "whole-chart", "image", "two-steps", "own-undo"];
+    let played = stream::iter(stories).map(|name| pipelines.play(name));
+    played.buffer_unordered(Load::of_this_machine().tests).try_collect::<()>().await?;
+
+    pipelines.play("no-operator").await
 }
 
 #[rstest]

@@ -63,10 +63,10 @@ async fn commit(node: &RealNode, images: &Images<'_>) -> Result<String> {
     images.with_script("acme/job", "sha-d41f7b2", &format!(": > /tmp/ready; {SERVE}")).await?;
     images.with_script("acme/job", "sha-72c1fa8", CRASH).await?;
 
-    let deployed = job.run("sha-d41f7b2").await?;
+    let deployed = job.run("sha-d41f7b2", "5m").await?;
     ensure!(deployed.status.success(), "{deployed:?}");
-    let failed = job.run("sha-72c1fa8").await?;
-    ensure!(failed.status.code() == Some(3), "{failed:?}");
+    let failed = job.run("sha-72c1fa8", "90s").await?;
+    ensure!(String::from_utf8_lossy(&failed.stderr).contains("has been rolled back"), "{failed:?}");
     Ok(namespace)
 }
 
@@ -94,7 +94,6 @@ impl<'n> Job<'n> {
         let settings = json!({
             "belay.dev/repo": format!("oci://{REGISTRY}/acme/job"),
             "belay.dev/mode": "manual",
-            "belay.dev/fail-fast": "true",
             "belay.dev/bake": "5s",
         });
         let deployment = json!({
@@ -122,11 +121,12 @@ impl<'n> Job<'n> {
         Ok(Self { node, namespace, checkout, script: script.to_owned() })
     }
 
-    async fn run(&self, tag: &str) -> Result<Output> {
+    async fn run(&self, tag: &str, timeout: &str) -> Result<Output> {
+        let script = self.script.replace("--atomic", &format!("--atomic --timeout={timeout}"));
         let checkout = self.checkout.path();
         let mut shell = Command::new("bash");
-        shell.env_clear().current_dir(checkout).args(["-ec", &self.script]);
-        shell.envs([("RELEASE", "web"), ("WORKLOADS", "web"), ("NAMESPACE", self.namespace)]);
+        shell.env_clear().current_dir(checkout).args(["-ec", &script]);
+        shell.envs([("RELEASE", "web"), ("TARGET", "web"), ("NAMESPACE", self.namespace)]);
         shell.env("TAG", tag).env("HOME", checkout);
         shell.env("PATH", format!("{}:/usr/bin:/bin", checkout.display()));
         shell.env("HELM_PLUGINS", helms::plugins(&self.node.cluster).await?);

@@ -72,8 +72,7 @@ async fn check(args: &DeployArgs, session: &mut Session<'_>) -> Result<Option<St
         return Err(stop(args, &format!("nobody would judge it, because {outage}"))
             .with_hint(&outage.command)
             .with_hint(
-                "to deploy without the operator, run the job's `helm upgrade` yourself and add \
-                 --wait; if that fails, run `helm rollback`",
+                "to deploy without the operator, run the job's `helm upgrade` yourself, with --atomic",
             ));
     }
     Ok(remark)
