@@ -51,6 +51,13 @@ async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator(
     play(&bed, "no-operator", Major::Four).await
 }
 
+/// The story stops the operator.
+#[tokio::test]
+async fn helm_undoes_an_accepted_image_and_a_removed_worker() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    play(&Bed::installed_in(private.cluster, &[]).await?, "careful", Major::Four).await
+}
+
 /// The first story changes the operator's values, so these need a cluster of their own.
 #[tokio::test]
 async fn a_failed_update_says_why() -> Result<()> {

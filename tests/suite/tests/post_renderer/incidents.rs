@@ -250,6 +250,10 @@ data:
 #[case::autoscaling_is_switched_off(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("12", DEFAULT, "kiosk/12/kiosk:1.0.0"),
 ])]
+#[case::a_stripped_count_stops_no_upgrade(KIOSK, &[
+    Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Upgrade("2 hpa", DEFAULT, "kiosk/7/kiosk:1.0.0"),
+    Server(&[Fails("2 hpa renamed broken", ATOMIC, "kiosk/1/kiosk:1.0.0"), Warns("1 replica, from 7 now")]),
+])]
 #[case::exhaustive_the_autoscaler_gets_another_target(KIOSK, &[
     Upgrade("2 hpa", ALL, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("2 elsewhere", ALL, "kiosk/2/kiosk:1.0.0"),
 ])]

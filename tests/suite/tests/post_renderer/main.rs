@@ -3,6 +3,7 @@
 mod agreement;
 mod alerts;
 mod arrivals;
+mod careful;
 mod charts;
 mod dialect;
 mod differential;

@@ -1,6 +1,6 @@
 //! A Helm release whose chart a test rewrites between upgrades.
 
-use std::{fs, future::pending};
+use std::{collections::BTreeMap, fs, future::pending};
 
 use anyhow::Result;
 use belay_components::Binary;
@@ -11,6 +11,7 @@ use belay_testkit::{
     cluster::Options,
     tool::{Finished, Tool},
 };
+use belay_workload::ContainerName;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
     Api, ResourceExt as _,
@@ -130,14 +131,17 @@ impl Release {
 
     /// Writes images to a Deployment as the operator does. Each is `CONTAINER=IMAGE`.
     pub(crate) async fn apply_as_operator(&self, name: &str, images: &[&str]) -> Result<()> {
-        let pairs = images.iter().filter_map(|text| text.split_once('='));
-        let containers: Vec<_> =
-            pairs.map(|(name, image)| json!({ "name": name, "image": image })).collect();
+        let mut pod = BTreeMap::<_, Vec<_>>::new();
+        for (container, image) in images.iter().filter_map(|text| text.split_once('=')) {
+            let container: ContainerName = container.parse()?;
+            let list = pod.entry(container.list_field()).or_default();
+            list.push(json!({ "name": container.name, "image": image }));
+        }
         let patch = Patch::Apply(json!({
             "apiVersion": "apps/v1",
             "kind": "Deployment",
             "metadata": { "name": name, "annotations": { "belay.dev/release": "r" } },
-            "spec": { "template": { "spec": { "containers": containers } } },
+            "spec": { "template": { "spec": pod } },
         }));
 
         let api: Api<Deployment> = Api::namespaced(self.cluster.admin()?, &self.namespace);

@@ -1,0 +1,125 @@
+//! What a pipeline with `--strict` or `--rollback-on-failure` could do with an earlier `belay`, it
+//! still can.
+
+use anyhow::{Result, ensure};
+use rstest::rstest;
+
+use crate::{
+    release::{Mode, Release, alerts},
+    story::DEFAULT,
+};
+
+/// The Deployments are paused, so Helm's legacy wait takes them for ready.
+const CHART: &str = r#"{{ $image := print "till:" (.Values.tag | default "1.0.0") }}
+{{ range $name := without (list "till" (.Values.worker | default "mailer") "cache") .Values.removed }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  {{ if not (or $.Values.unfollowed (eq $name "cache")) }}annotations: {belay.dev/repo: acme/till}{{ end }}
+spec:
+  paused: true
+  replicas: {{ if and $.Values.stopped (eq $name "cache") }}0{{ else }}2{{ end }}
+  selector: {matchLabels: {app: {{ $name }}}}
+  template:
+    metadata: {labels: {app: {{ $name }}}}
+    spec:
+      containers: [{name: {{ $.Values.container | default "app" }}, image: "{{ eq $name "cache" | ternary "cache:7" $image }}"}]
+      {{ if and (eq $name "till") (not $.Values.noInit) }}initContainers: [{name: copy, image: "{{ $image }}"}]{{ end }}
+---
+{{ if and (eq $name "cache") (not $.Values.fixed) }}
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: cache}
+spec: {maxReplicas: 9, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: cache}}
+---
+{{ end }}
+{{ end }}
+{{ if or .Values.hook .Values.waits }}
+apiVersion: batch/v1
+kind: Job
+metadata: {name: migration, annotations: {helm.sh/hook: pre-upgrade}}
+spec:
+  completions: 0
+  template:
+    spec:
+      restartPolicy: Never
+      containers: [{name: app, image: "{{ $image }}"}]
+      {{ if .Values.waits }}initContainers: [{name: wait, image: "tools:1"}]{{ end }}
+{{ end }}
+"#;
+
+const FLAGS: [&str; 3] = [
+    "--post-renderer-args=--strict",
+    "--rollback-on-failure",
+    "--post-renderer-args=--strict --rollback-on-failure",
+];
+
+/// Each change with what `belay` does under each of `FLAGS`: without a hook, with a hook after
+/// 0.4.0, and with a hook after 0.5.0. The programs of those versions gave the earlier results.
+///
+/// | sign | that version | today |
+/// | --- | --- | --- |
+/// | `.` | passed | passes |
+/// | `+` | refused | passes |
+/// | `x` | refused | refuses |
+/// | `w` | passed | warns of the chart's older version |
+const CHANGES: [([&str; 3], &str); 12] = [
+    (["...", "...", "..."], "--set=tag=2.0.0 --post-renderer-args=--accept-image"),
+    (["...", "...", "..."], "--set=removed=mailer"),
+    (["...", "...", "..."], "--set=noInit=true"),
+    (["...", "...", "..."], "--set=worker=sender"),
+    (["...", "...", "..."], "--set=container=main"),
+    (["...", "...", "..."], "--set=fixed=true --force-conflicts"),
+    (["...", "...", "..."], "--set=stopped=true --force-conflicts"),
+    (["...", "...", "..."], "--set=removed=cache"),
+    (["...", "...", "..."], "--set=waits=true"),
+    (["...", "...", "..."], "--set=unfollowed=true --force-conflicts"),
+    (["...", "...", "..."], "--server-side=false"),
+    (["...", "...", "..."], "--server-side=false --force-replace"),
+];
+
+const SCALE: &str = r#"patch deployment/cache --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#;
+
+/// `as_then` makes today's `belay` store what the earlier one did. Without a hook, both stripped.
+#[rstest]
+#[case::without_a_hook(0, "", "")]
+#[case::after_0_4(1, "--set=hook=true", "--post-renderer-args=--mode=preserve")]
+#[case::after_0_5(2, "--set=hook=true", "")]
+#[tokio::test]
+async fn what_passed_still_passes(
+    #[case] column: usize,
+    #[case] values: &str,
+    #[case] as_then: &str,
+    #[values(0, 1, 2)] flags: usize,
+) -> Result<()> {
+    let release = Release::new(Mode::ServerSide).await?;
+    let upgrade = async |more: &str| {
+        release.upgrade(&format!("{DEFAULT} --wait=legacy {values} {more}")).await
+    };
+    release.write_chart(CHART)?;
+    upgrade("").await?.ok().await?;
+    release.apply_as_operator("till", &["app=till:1.1.0", "init:copy=till:1.1.0"]).await?;
+    release.apply_as_operator("mailer", &["app=till:1.1.0"]).await?;
+    release.kubectl(SCALE).await?;
+    upgrade(as_then).await?.ok().await?;
+    upgrade(FLAGS[flags]).await?.ok().await?;
+
+    let mut wrong = Vec::new();
+    for (signs, change) in CHANGES {
+        let ended =
+            upgrade(&format!("--dry-run=server {} {change}", FLAGS[flags])).await?.run().await?;
+        let said = alerts(&ended).join("\n");
+        let has_passed = ended.status.success();
+        let is_right = match signs[column].chars().nth(flags) {
+            Some('x') => !has_passed && said.contains("nothing was changed"),
+            Some('w') => !has_passed && said.contains("set the image's tag to 1.1.0"),
+            _ => has_passed,
+        };
+        if !is_right {
+            wrong.push(format!("{change}: {}: {}", ended.status, ended.stderr));
+        }
+    }
+    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}
