@@ -108,26 +108,35 @@ fn last_uptime(container: &ContainerFacts) -> Option<SignedDuration> {
 }
 
 /// If pods are missing only because they are starting, the time at which the first is overdue.
-/// `served` is a time at which the workload was available. An older pod is starting only if it was
-/// not ready then either, as after a scale-up near the end of the bake.
+/// `served` is a time at which the workload was available. An older pod is starting only if it has
+/// not lost its readiness since, as after a scale-up during the bake.
 pub(crate) fn starting_until(
     observed: &[PodFacts],
+    desired_replicas: i32,
     served: Timestamp,
     deadline: Duration,
 ) -> Option<Timestamp> {
-    let unready = pods::new_pods(observed).filter(|pod| !pod.ready);
+    let new_pods = pods::new_pods(observed);
+    let unready = new_pods.clone().filter(|pod| !pod.ready);
     if unready.clone().any(pods::is_broken) {
         return None;
     }
 
-    // If all are Ready, the newest waits for `minReadySeconds`.
-    let newest = pods::new_pods(observed).max_by_key(|pod| pod.created);
-    let pod = unready.min_by_key(|pod| pod.created).or(newest)?;
-    let was_unready = !pod.ready && pod.ready_changed.is_none_or(|changed| changed < served);
-    if pod.created < served && !was_unready {
-        return None;
+    if let Some(oldest) = unready.min_by_key(|pod| pod.created) {
+        let is_starting = oldest.created >= served || !has_lost_readiness(oldest, served);
+        return is_starting.then(|| time::after(oldest.created, deadline));
     }
-    Some(time::after(pod.created, deadline))
+
+    // All are Ready, so the newest waits for `minReadySeconds` or for the workload's controller.
+    let all_exist = new_pods.clone().count() >= desired_replicas.try_into().unwrap_or_default();
+    let newest = new_pods.max_by_key(|pod| pod.created)?;
+    (all_exist || newest.created >= served).then(|| time::after(newest.created, deadline))
+}
+
+/// Whether an unready pod was Ready at `since` or later. A kubelet dates the first `Ready=False`
+/// from the moment when it accepts the pod, so that is no loss.
+fn has_lost_readiness(pod: &PodFacts, since: Timestamp) -> bool {
+    pod.ready_changed >= Some(since) && pod.ready_changed > pod.started
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.

@@ -1,26 +1,32 @@
 //! A workload that loses its availability after the bake.
 
 use belay_api::{annotations::AnnotationKey, conditions::find};
-use belay_engine::{judge::Availability, observed::WorkloadFacts};
+use belay_engine::{
+    judge::Availability,
+    observed::{Fact, WorkloadFacts},
+};
 use rstest::rstest;
 use serde_json::{from_value, json};
 
-use crate::case::{Case, DAY, HOUR, at, image};
+use crate::{
+    case::{Case, DAY, HOUR, at, image},
+    news::{brief, news},
+};
 
 impl Case {
-    fn set_available(&mut self, available: bool) {
+    pub(crate) fn set_available(&mut self, available: bool) {
         let since = Some(at(self.now));
         let rollout = &mut self.workload().rollout;
         rollout.available = if available { rollout.desired_replicas } else { 0 };
         rollout.availability = Some(Availability { available, since });
     }
 
-    fn ready(&mut self) -> String {
+    pub(crate) fn ready(&mut self) -> String {
         let ready = find(&self.status().conditions, "Ready").unwrap();
         format!("{}/{}", ready.status, ready.reason)
     }
 
-    fn add_policy(&mut self, trigger: &serde_json::Value) {
+    pub(crate) fn add_policy(&mut self, trigger: &serde_json::Value) {
         let policy = json!({
             "metadata": { "name": "web", "creationTimestamp": at(self.now) },
             "spec": { "targetName": "web", "enabled": true, "trigger": trigger },
@@ -33,7 +39,7 @@ fn baked() -> Case {
     Case::moved(DAY, Some(DAY))
 }
 
-fn on_unavailable() -> serde_json::Value {
+pub(crate) fn on_unavailable() -> serde_json::Value {
     json!({ "conditionType": "Available", "conditionStatus": "False" })
 }
 
@@ -160,4 +166,36 @@ fn the_image_is_not_blamed_for_another_tools_rollout() {
     case.set_available(false);
     case.work(120);
     assert_eq!((case.live(), case.ready()), (image("1.1.0"), "False/Failed".to_owned()));
+}
+
+/// Both pods were created 45 seconds before the end of the bake. The times count from that end.
+#[rstest]
+#[case::without_a_node(None, None, false, true)]
+#[case::got_its_node_in_the_bake(Some(-30), Some(-30), false, true)]
+#[case::got_its_node_afterwards(Some(30), Some(30), false, true)]
+#[case::ready_but_not_counted_yet(Some(-30), Some(50), true, true)]
+#[case::lost_its_readiness(Some(-30), Some(30), false, false)]
+fn a_pod_that_has_never_served_gets_its_deadline(
+    #[case] started: Option<i64>,
+    #[case] ready_changed: Option<i64>,
+    #[case] ready: bool,
+    #[case] is_starting: bool,
+) {
+    let mut case = Case::new();
+    case.add_policy(&on_unavailable());
+    case.publish("v1.1.0");
+    case.work(60);
+    assert_eq!(case.ready(), "True/Ready");
+
+    let after_bake = |seconds: i64| at(case.now + seconds);
+    let pod = json!({
+        "name": "web-1", "isNew": true, "created": after_bake(-45), "ready": ready,
+        "started": started.map(after_bake), "readyChanged": ready_changed.map(after_bake),
+    });
+    case.observed.pods = Fact::known(from_value(json!([pod, pod])).unwrap(), at(case.now));
+    case.set_available(false);
+
+    assert_eq!(brief(&news(&mut case, 550)).is_empty(), is_starting);
+    case.work(10);
+    assert_eq!(case.live(), image("1.0.0"));
 }

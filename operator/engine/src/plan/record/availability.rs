@@ -164,7 +164,8 @@ fn health_before_loss(
     let starting_until = if target.observed.limitations.pods_pending {
         Some(time::after(lost_at, deadline))
     } else {
-        health::starting_until(target.pods().unwrap_or_default(), bake_end, deadline)
+        let pods = target.pods().unwrap_or_default();
+        health::starting_until(pods, target.workload.rollout.desired_replicas, bake_end, deadline)
     };
     if starting_until.is_some_and(|until| !findings.is_due_or_wake(until, target.now)) {
         return PodHealth::Starting;
