@@ -8,7 +8,7 @@
 //! that have no stored cause. One more such sentence is public API, and so lives in `belay-api`:
 //! see `Activation::changed_by`.
 
-use belay_api::AnnotationPrefix;
+use belay_api::{AnnotationPrefix, conditions::find, target::TargetStatus};
 
 /// The message of a Release's `Healthy` during `spec.paused`. Any other message that a running
 /// rollout has there describes a pod.
@@ -60,6 +60,13 @@ pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under w
 /// depends on it.
 pub const HELM_CHANGED_TEMPLATE: &str = "Helm has changed the pod template since";
 
+/// Part of the message of a target's `Ready` for as long as an outage lasts.
+pub const UNAVAILABLE: &str = "too few pods have been available for over a minute";
+
+pub fn reports_outage(status: &TargetStatus) -> bool {
+    find(&status.conditions, "Ready").is_some_and(|ready| ready.message.contains(UNAVAILABLE))
+}
+
 const GROUP_PRINCIPAL: &str = "group ";
 
 /// The `initiatedBy.principal` of an automatic Rollback that follows another member of the group.
@@ -100,6 +107,7 @@ mod tests {
         assert_eq!(updated_with("shop"), "updated with the group shop");
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(HELM_CHANGED_TEMPLATE, "Helm has changed the pod template since");
+        assert_eq!(UNAVAILABLE, "too few pods have been available for over a minute");
         assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
         assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");

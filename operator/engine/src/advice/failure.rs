@@ -4,8 +4,9 @@ use std::str::FromStr;
 
 use belay_api::{
     NamedValue, NextStep, Release,
-    conditions::{AT_FAULT, CONTAINERS_STARTED},
+    conditions::{AT_FAULT, CONTAINERS_STARTED, find},
     reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
+    target::TargetStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -15,7 +16,7 @@ use crate::{
 };
 
 /// This does not advise `helm rollback`, which may also restore a much older image.
-const UNDO_VALUES: NextStep = NextStep::Advice(
+pub(super) const UNDO_VALUES: NextStep = NextStep::Advice(
     "undo what that upgrade changed in the values or the chart, and upgrade again; a rollback \
      would change only the image",
 );
@@ -62,6 +63,12 @@ pub fn remedy(failed: &Release) -> Option<NextStep> {
 /// What to do if the message about a failure names a Helm upgrade as the suspect.
 pub fn advice_against_upgrade(message: &str) -> Option<NextStep> {
     message.contains(HELM_CHANGED_TEMPLATE).then_some(UNDO_VALUES)
+}
+
+/// The condition that describes a target's problem, if it names a Helm upgrade as the suspect.
+pub fn condition_with_suspect(status: &TargetStatus) -> Option<&Condition> {
+    let problem = find(&status.conditions, "Stalled").or_else(|| find(&status.conditions, "Ready"));
+    problem.filter(|problem| problem.message.contains(HELM_CHANGED_TEMPLATE))
 }
 
 /// The next steps for a condition's reason, if the condition is False and its reason is known.

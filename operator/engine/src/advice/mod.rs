@@ -15,7 +15,7 @@ use belay_api::NextStep;
 
 pub use self::{
     explanation::{Explanation, explain},
-    failure::{advice_against_upgrade, failure, failure_sentence, remedy},
+    failure::{advice_against_upgrade, condition_with_suspect, failure, failure_sentence, remedy},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
     suggestion::{ShownStep, Suggestion},

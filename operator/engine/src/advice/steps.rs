@@ -13,7 +13,7 @@ use belay_api::{
 
 use super::{
     DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
-    advice_against_upgrade, remedy,
+    condition_with_suspect, failure::UNDO_VALUES, remedy,
 };
 use crate::history::{excuse, is_proven, reason, tag};
 
@@ -89,10 +89,8 @@ impl Adviser<'_> {
     /// of the advice to publish one.
     pub fn make_safe(&self, mut next: Vec<Suggestion>) -> Steps {
         // No other version helps against bad values.
-        let conditions = &self.status.conditions;
-        let problem = find(conditions, "Stalled").or_else(|| find(conditions, "Ready"));
-        if let Some(advice) = problem.and_then(|problem| advice_against_upgrade(&problem.message)) {
-            let steps = [advice, NextStep::History].map(Suggestion::from);
+        if condition_with_suspect(self.status).is_some() {
+            let steps = [UNDO_VALUES, NextStep::History].map(Suggestion::from);
             return Steps { next: self.placeholders.show_all(steps), retry: None };
         }
 

@@ -199,3 +199,45 @@ fn a_pod_that_has_never_served_gets_its_deadline(
     case.work(10);
     assert_eq!(case.live(), image("1.0.0"));
 }
+
+#[rstest]
+#[case::at_rest(|_: &mut Case| {})]
+#[case::during_another_tools_rollout(Case::hang)]
+fn an_outage_and_its_end_are_each_announced_once(#[case] begin: fn(&mut Case)) {
+    let mut case = baked();
+    begin(&mut case);
+    case.set_available(false);
+    assert_eq!(brief(&news(&mut case, 60)), ["Unavailable v1.0.0 v1.1.0"]);
+
+    // Neither a stall nor the end of the rollout is the end of the outage.
+    case.annotate(AnnotationKey::Bake, "soon");
+    assert_eq!(news(&mut case, 60).len(), 1);
+    case.annotate(AnnotationKey::Bake, "60s");
+    assert_eq!(news(&mut case, 60).len(), 1);
+    case.complete();
+    case.set_available(false);
+    assert_eq!(news(&mut case, 120), []);
+
+    case.set_available(true);
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Available v1.0.0 v1.1.0"]);
+}
+
+#[test]
+fn a_slow_rollout_with_recreate_raises_no_alarm() {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    case.observed.pods = Fact::known(Vec::new(), at(case.now));
+    case.hang();
+    case.set_available(false);
+    let rollout = &mut case.workload().rollout;
+    rollout.recreates = true;
+    rollout.replicas = 0;
+    rollout.updated = 0;
+    assert_eq!(news(&mut case, 120), []);
+
+    case.start_pod(&json!([]));
+    assert_eq!(news(&mut case, 300), []);
+    case.complete();
+    case.set_available(true);
+    assert_eq!(news(&mut case, HOUR), []);
+}

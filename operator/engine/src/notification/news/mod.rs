@@ -5,6 +5,7 @@
 
 mod helm_job;
 mod next_step;
+mod outage;
 mod release;
 mod rollback;
 mod situation;

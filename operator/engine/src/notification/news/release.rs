@@ -3,7 +3,7 @@
 use belay_api::{
     Release,
     annotations::AnnotationKey,
-    conditions::{APPROVAL_REQUESTED, AVAILABLE},
+    conditions::APPROVAL_REQUESTED,
     gates::Verdict,
     reasons::{ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason},
     release::Activation,
@@ -19,8 +19,7 @@ use crate::{
     approval::pinned_images,
     history::{
         self, Began, activations, began, changed_by, condition, excuse, from_release_name,
-        has_ended, is_unavailable, last_activation, name, open_activation, tag, to_release_name,
-        verdict,
+        has_ended, last_activation, name, open_activation, tag, to_release_name, verdict,
     },
     notification::{Event, EventKind},
 };
@@ -46,7 +45,7 @@ impl NotifiedTarget<'_> {
             self.block_event(before, after),
             self.approval_event(before, after),
             self.restore_event(before, after),
-            self.availability_event(before, after),
+            self.outage_event_for_release(before, after),
         ];
         events.into_iter().flatten().collect()
     }
@@ -259,17 +258,6 @@ impl NotifiedTarget<'_> {
             })
         })?;
         Some(tag(accepted))
-    }
-
-    fn availability_event(&self, before: &Release, after: &Release) -> Option<Event> {
-        let available = condition(after, AVAILABLE)?;
-        let was_unavailable = is_unavailable(before);
-        let kind = match (was_unavailable, available.status.as_str()) {
-            (false, "False") => EventKind::Unavailable,
-            (true, "True") => EventKind::Available,
-            _ => return None,
-        };
-        Some(self.event(kind, self.previous_version(after), Some(tag(after)), available))
     }
 }
 

@@ -30,6 +30,7 @@ impl NotifiedTarget<'_> {
             self.stall_event(old_conditions, after, messages),
             self.withdrawal_event(old_conditions, after, messages),
             self.crash_event(old_conditions, after),
+            self.outage_event_for_target(before, after),
             before.and_then(|before| self.hold_event(before, after)),
             self.observed_update_event(before, after),
         ];

@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     history::{condition, is_unavailable},
-    judge::{RolloutState, health},
+    judge::{RolloutState, health, pods::new_pods},
     plan::{
         Step,
         common::objects::{put_condition, update_release},
@@ -22,6 +22,7 @@ use crate::{
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
+    stored::{UNAVAILABLE, reports_outage},
     time,
 };
 
@@ -30,8 +31,6 @@ use crate::{
 const LOST_AFTER: SignedDuration = SignedDuration::from_mins(1);
 /// How long it must be available again before Belay reports that.
 const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
-
-const UNAVAILABLE: &str = "too few pods have been available for over a minute";
 
 /// A pod of the active Release keeps crashing.
 struct CrashLoop {
@@ -50,14 +49,14 @@ enum Impact {
     Unknown,
 }
 
-/// Returns how the pods are doing, and the update of the Release's `Available`.
+/// Adds how the pods are doing to `rollout`, and returns the update of the Release's `Available`.
 pub(super) fn record(
     target: &Target<'_>,
-    rollout: &Rollout,
+    rollout: Rollout,
     findings: &mut Findings,
-) -> (PodHealth, Option<Step>) {
+) -> (Rollout, Option<Step>) {
     let (Some(active), Some(RolloutState::Healthy)) = (target.active, &rollout.state) else {
-        return (PodHealth::Serving, None);
+        return (rollout, None);
     };
 
     let facts = &target.workload.rollout;
@@ -89,11 +88,20 @@ pub(super) fn record(
         _ => None,
     };
 
-    // The later stages hear of any crash loop, even of one that leaves the Release available.
-    match crash_loop {
-        Some(crash_loop) => (PodHealth::Failing(crash_loop.message), step),
-        None => (pod_health, step),
-    }
+    let has_outage = if was_lost || target.stored_status.is_some_and(reports_outage) {
+        matches!(health_after_loss(target, crash_loop.as_ref(), findings), PodHealth::Failing(_))
+    } else {
+        let old_pods_serve = facts.is_unfinished() && availability_since(target, False).is_none();
+        matches!(pod_health, PodHealth::Failing(_)) && !old_pods_serve
+    };
+
+    let pod_health = match (crash_loop, pod_health) {
+        // The later stages hear of any crash loop, even of one that leaves the Release available.
+        (Some(crash_loop), _) => PodHealth::Failing(crash_loop.message),
+        (None, PodHealth::Serving) if has_outage => PodHealth::Starting,
+        (None, pod_health) => pod_health,
+    };
+    (Rollout { pod_health, has_outage, ..rollout }, step)
 }
 
 /// Finds a crash loop. Its pod may be Ready between two crashes, so the note `CrashLoop` remembers
@@ -158,10 +166,9 @@ fn health_before_loss(
         return PodHealth::Serving;
     }
 
-    // New pods, as after a scale-up, get the whole deadline to start. Until the pods have been
-    // listed, they may be such pods.
+    // New pods, as after a scale-up, get the whole deadline to start.
     let deadline = target.settings.deadline;
-    let starting_until = if target.observed.limitations.pods_pending {
+    let starting_until = if awaits_new_pods(target) {
         Some(time::after(lost_at, deadline))
     } else {
         let pods = target.pods().unwrap_or_default();
@@ -173,7 +180,16 @@ fn health_before_loss(
     PodHealth::Failing(UNAVAILABLE.to_owned())
 }
 
-/// How the pods are doing, while the Release's `Available` is false.
+/// Whether the pods have not been listed yet, or a rollout first waits for the old ones to stop.
+fn awaits_new_pods(target: &Target<'_>) -> bool {
+    let facts = &target.workload.rollout;
+    let stops_old_pods = facts.rolls_with_downtime()
+        && facts.replica_failure.is_none()
+        && target.pods().is_some_and(|pods| new_pods(pods).next().is_none());
+    target.observed.limitations.pods_pending || stops_old_pods
+}
+
+/// How the pods are doing, once Belay has reported that too few are available.
 fn health_after_loss(
     target: &Target<'_>,
     crash_loop: Option<&CrashLoop>,

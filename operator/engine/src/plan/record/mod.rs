@@ -33,14 +33,14 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         return (rollout, Some(step));
     }
 
-    let (pod_health, step) = availability::record(target, &rollout, findings);
+    let (rollout, step) = availability::record(target, rollout, findings);
     let analysis = target.observed.automation.analysis.as_ref();
     let deployer = Deployer::Belay(target.workload);
     let step = step
         .or_else(|| target.history.record_analysis(analysis?, deployer, findings))
         .or_else(|| second_look::record(target, findings))
         .or_else(|| blocks::record(target, findings));
-    (Rollout { pod_health, ..rollout }, step)
+    (rollout, step)
 }
 
 /// Gives a Release or Rollback that was restored from a backup its status again.

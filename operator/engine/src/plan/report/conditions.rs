@@ -29,7 +29,7 @@ use crate::{
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
-    stored::FOREIGN_ROLLOUT,
+    stored::{FOREIGN_ROLLOUT, UNAVAILABLE, reports_outage},
 };
 
 /// The condition `Ready`.
@@ -67,14 +67,16 @@ pub(super) struct TargetHealth {
     /// `Ready`, unless a failed read or a stall overrides it.
     ready: ReadyCondition,
     held: Option<HeldCondition>,
+    has_outage: bool,
     is_in_observe_mode: bool,
 }
 
 impl TargetHealth {
     /// The health of a workload for which no [`Target`] could be built.
-    pub(super) fn unknown() -> Self {
+    pub(super) fn unknown(stored: Option<&TargetStatus>) -> Self {
         let ready = ReadyCondition::new(Unknown, TargetReadyReason::Unknown, "");
-        Self { ready, held: None, is_in_observe_mode: false }
+        let has_outage = stored.is_some_and(reports_outage);
+        Self { ready, held: None, has_outage, is_in_observe_mode: false }
     }
 }
 
@@ -87,13 +89,20 @@ pub(super) fn build(
     now: Timestamp,
 ) -> Vec<Condition> {
     let stall = conclusions.stall.as_ref().map(|(stall, message)| (stall, message.to_string()));
-    let ready = if let Some(why) = &conclusions.failed_read {
+    let mut ready = if let Some(why) = &conclusions.failed_read {
         ReadyCondition::new(Unknown, TargetReadyReason::Unknown, why)
     } else if let Some((_, message)) = &stall {
         ReadyCondition::new(False, TargetReadyReason::Stalled, message)
     } else {
         health.ready
     };
+    // Notifications learn of an outage from this message, so no other problem may hide it.
+    if health.has_outage && !ready.message.contains(UNAVAILABLE) {
+        if !ready.message.is_empty() {
+            ready.message.push_str("; ");
+        }
+        ready.message.push_str(UNAVAILABLE);
+    }
 
     let mut summary = condition(ready.reason, ready.status, &ready.message, now);
     // Belay judges nothing in this mode, so the progress would never end.
@@ -202,7 +211,12 @@ pub(super) fn assess_health(
     } else {
         ReadyCondition::new(Unknown, TargetReadyReason::Progressing, "")
     };
-    TargetHealth { ready, held, is_in_observe_mode: target.settings.mode == Mode::Observe }
+    TargetHealth {
+        ready,
+        held,
+        has_outage: rollout.has_outage,
+        is_in_observe_mode: target.settings.mode == Mode::Observe,
+    }
 }
 
 /// `Ready` of a target with nothing under way.
