@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::annotations::annotation;
 
-/// The pod template with which a Release was last healthy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The pod template with which a Release was last healthy, and what has happened to it since.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthyTemplate {
     /// A hash of the template, apart from the images that Belay updates.
@@ -15,6 +15,15 @@ pub struct HealthyTemplate {
     /// When Helm had last upgraded the workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_upgrade: Option<Timestamp>,
+    /// The hash of the template that Belay saw last, if that is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_to: Option<String>,
+    /// The time of the last upgrade that changed the template while the pods still worked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspect: Option<Timestamp>,
+    /// Whether the pods fail, or have not come up since the suspect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_failing: bool,
 }
 
 impl HealthyTemplate {

@@ -17,8 +17,9 @@ use crate::{
 
 /// This does not advise `helm rollback`, which may also restore a much older image.
 pub(super) const UNDO_VALUES: NextStep = NextStep::Advice(
-    "undo what that upgrade changed in the values or the chart, and upgrade again; a rollback \
-     would change only the image",
+    "undo that upgrade: upgrade again with the chart and values with which this version was last \
+     healthy, which may be several revisions back in `helm history`; a rollback would change only \
+     the image",
 );
 
 /// Why the last run of a Release failed. Returns `None` if it did not.

@@ -48,7 +48,7 @@ impl NotifiedTarget<'_> {
         let new = &after.status.as_ref()?.conditions;
         let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
         let event = self.event_about_running(kind, self.active_version(), blocked);
-        if kind == EventKind::Resumed {
+        if kind == EventKind::Resumed || event.advice.is_some() {
             return Some(event);
         }
 

@@ -19,8 +19,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Rule, decide_to_write};
 use crate::{
     history::{
-        analysis_failure, condition, has_ended, has_failed, is_written_by_other, last_activation,
-        must_roll_back, name, open_activation, rollback_name, tag, to_release_name,
+        analysis_failure, condition, has_ended, has_failed, is_unavailable, is_written_by_other,
+        last_activation, must_roll_back, name, open_activation, rollback_name, tag,
+        to_release_name,
     },
     judge::{RolloutState, health, judge},
     plan::{
@@ -31,7 +32,7 @@ use crate::{
             policy::{NO_DESTINATION, PolicySteps, Readiness},
         },
         findings::{Findings, Stall},
-        healthy_template::without_cleared_suspect,
+        healthy_template::{recovering_until, suspect, without_cleared_suspect},
         rollout::Rollout,
         target_view::Target,
     },
@@ -163,6 +164,16 @@ pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
 fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<&'static str> {
     if is_written_by_other(active) {
         return Some("another manager wrote its image");
+    }
+
+    // The earlier version would get the same pod template, and the rollback would block this one.
+    if is_unavailable(active) && !must_roll_back(active) {
+        if suspect(target, active).is_some() {
+            return Some("Helm has changed the pod template since it was last healthy");
+        }
+        if recovering_until(target, active).is_some() {
+            return Some("its pods are starting with the template that was last healthy");
+        }
     }
     target.destinations(active).is_empty().then_some(NO_DESTINATION)
 }

@@ -10,7 +10,7 @@ use crate::{
     judge::RolloutState,
     plan::{
         findings::{Findings, Progress, Stall},
-        healthy_template::add_suspect_if_old_pods_serve,
+        healthy_template::add_suspect,
         rollout::Rollout,
         target_view::Target,
     },
@@ -65,7 +65,9 @@ fn report(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Op
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
         target.settings.deadline
     );
-    add_suspect_if_old_pods_serve(target, &mut message);
+    if let Some(active) = target.active {
+        add_suspect(target, active, &mut message);
+    }
     findings.stall(Stall::ForeignRolloutStuck, message);
     None
 }

@@ -19,6 +19,7 @@ use crate::{
         Step,
         common::objects::{put_condition, update_release},
         findings::Findings,
+        healthy_template::recovering_until,
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
@@ -95,9 +96,12 @@ pub(super) fn record(
         matches!(pod_health, PodHealth::Failing(_)) && !old_pods_serve
     };
 
+    let recovery = if has_outage { recovering_until(target, active) } else { None };
+    findings.wake_if_set(recovery);
     let pod_health = match (crash_loop, pod_health) {
         // The later stages hear of any crash loop, even of one that leaves the Release available.
         (Some(crash_loop), _) => PodHealth::Failing(crash_loop.message),
+        (None, PodHealth::Failing(_)) if recovery.is_some() => PodHealth::Starting,
         (None, PodHealth::Serving) if has_outage => PodHealth::Starting,
         (None, pod_health) => pod_health,
     };

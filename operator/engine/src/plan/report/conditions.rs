@@ -25,7 +25,7 @@ use crate::{
     plan::{
         StageOutcome,
         findings::{Conclusions, Progress},
-        healthy_template::add_suspect_if_old_pods_serve,
+        healthy_template::add_suspect,
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
@@ -192,7 +192,7 @@ pub(super) fn assess_health(
         && !is_replacing_pods
     {
         let mut message = format!("{} was healthy, but {cause}", tag(active));
-        add_suspect_if_old_pods_serve(target, &mut message);
+        add_suspect(target, active, &mut message);
         ReadyCondition::new(False, TargetReadyReason::Failed, message)
     } else if let Some(held) = &held {
         ReadyCondition::new(Unknown, TargetReadyReason::Held, &held.message)

@@ -1,6 +1,7 @@
 //! Puts the plan of a rollback into lines, for a terminal or for the dashboard.
 
 use belay_api::annotations::AnnotationKey;
+use belay_engine::advice::{advice_against_upgrade, condition_with_suspect};
 
 use crate::{
     facts::{live::describe_version, plan::RollbackPreview},
@@ -41,6 +42,7 @@ pub(super) fn for_terminal(target: &Target, plan: &RollbackPreview) -> Vec<Line>
         lines.push(row("migration", "  is neither run nor undone"));
     }
     lines.push(row("only image", "  chart values and configuration stay as they are"));
+    lines.extend(suspect_rows(target, "  "));
     lines.push(row("next", format!("  {}", plan.next_update)));
     lines.push(row("ownership", format!("  {}", plan.ownership)));
     for line in &plan.helm_forecast {
@@ -62,6 +64,7 @@ pub(super) fn for_page(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
         row("version", format!("Belay replaces {from_tag} with {to_tag} ({destination_summary}).")),
         row("settings", "Only the image changes. Chart values and configuration stay as they are."),
     ];
+    lines.extend(suspect_rows(target, ""));
 
     if let Some(others) = target.describe_other_members() {
         lines
@@ -86,4 +89,15 @@ pub(super) fn for_page(target: &Target, plan: &RollbackPreview) -> Vec<Line> {
     };
     lines.push(row("afterwards", next));
     lines
+}
+
+/// Warns that the rollback is unlikely to help, if the operator suspects a Helm upgrade.
+fn suspect_rows(target: &Target, indent: &str) -> Vec<Line> {
+    let problem = target.snapshot.status().and_then(condition_with_suspect);
+    let message = problem.map_or("", |problem| &problem.message);
+    let Some(advice) = advice_against_upgrade(message) else { return Vec::new() };
+    vec![
+        label("suspect").with(Paint::Warn, format!("{indent}{message}")),
+        row("instead", format!("{indent}{}", advice.template())),
+    ]
 }

@@ -4,7 +4,7 @@
 //! as `1.4.2, 0b3e8d1`.
 
 use belay_api::{Release, target::ProgressingReason};
-use belay_engine::version::VersionId;
+use belay_engine::{history::open_activation, version::VersionId};
 
 use super::view::TargetView;
 use crate::{
@@ -146,6 +146,10 @@ impl TargetView<'_> {
         let active = self.snapshot.active_release()?;
         if let Some(tag) = self.other_tag_in(active, container) {
             return Some(tag);
+        }
+        // After the verdict, a rollout changes something other than the version.
+        if open_activation(active).is_some_and(|run| run.verdict.is_some()) {
+            return None;
         }
         self.other_tag_in(history::previous_release(&self.releases(), active)?, container)
     }
