@@ -16,14 +16,15 @@ use crate::{
     text,
 };
 
-/// The most lines that are kept.
-pub const MAX_LINES: usize = 50;
+/// The most lines that are kept. Both limits fit a JVM's stack trace with its message.
+pub const MAX_LINES: usize = 200;
 /// The most bytes that are kept.
-pub const MAX_BYTES: usize = 4096;
+pub const MAX_BYTES: usize = 16 << 10;
 /// The longest stored reason why there are no lines.
 const MAX_PROBLEM: usize = 400;
-/// The kubelet sends this in place of the log of a container that it has removed, with status 200.
-const LOG_IS_GONE: &[u8] = b"unable to retrieve container logs for ";
+/// The kubelet sends one of these in place of the log of a removed container, with status 200.
+const LOG_IS_GONE: [&[u8]; 2] =
+    [b"unable to retrieve container logs for ", b"failed to try resolving symlinks in path "];
 
 /// Whose log is read, and on which occasion. Belay reads the log once for each.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,9 +35,13 @@ pub struct LogSubject {
     /// The ordinal of its run. It is absent for a workload's first rollout, which has no Release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ordinal: Option<i64>,
-    /// Set if the container crashes, but the version may still become healthy.
+    /// Set if the version may still become healthy.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub provisional: bool,
+    /// For a provisional read of a container that does not crash: after how many seconds without
+    /// readiness it was due.
+    #[serde(rename = "unreadyFor", skip_serializing_if = "Option::is_none")]
+    pub unready_for: Option<i64>,
 }
 
 /// The container whose log is read.
@@ -111,7 +116,9 @@ impl FailureLog {
     /// Returns `None` if the stored annotation is more useful.
     pub fn new(query: &LogQuery, log: Result<&[u8], &str>, time: Timestamp) -> Option<Self> {
         let (lines, problem) = match log {
-            Ok(log) if log.starts_with(LOG_IS_GONE) => (&[][..], Some("its node has deleted it")),
+            Ok(log) if LOG_IS_GONE.iter().any(|error| log.starts_with(error)) => {
+                (&[][..], Some("its node has deleted it"))
+            }
             Ok(log) if log.trim_ascii().is_empty() => (&[][..], Some("the log is empty")),
             Ok(log) => (last_lines(log), None),
             Err(problem) => (&[][..], Some(problem)),
@@ -153,11 +160,18 @@ impl fmt::Debug for FailureLog {
     }
 }
 
-/// The end of a log, within both limits.
+/// The end of a log, within both limits. Only a last line that is too long by itself is cut.
 fn last_lines(log: &[u8]) -> &[u8] {
     let log = log.trim_ascii_end();
     let lines = log.rsplit(|byte| *byte == b'\n').take(MAX_LINES);
-    let with_line_ends: usize = lines.map(|line| line.len() + 1).sum();
+
+    let mut with_line_ends = 0;
+    for line in lines {
+        if with_line_ends > 0 && with_line_ends + line.len() > MAX_BYTES {
+            break;
+        }
+        with_line_ends += line.len() + 1;
+    }
     let length = (with_line_ends - 1).min(MAX_BYTES);
     &log[log.len() - length..]
 }
@@ -178,6 +192,12 @@ impl LogRecord {
 impl LogSubject {
     pub fn is_same_run(&self, other: &Self) -> bool {
         self.version == other.version && self.ordinal == other.ordinal
+    }
+
+    /// Whether this read makes the `other` one needless.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        let rank = |read: &Self| (!read.provisional, read.unready_for.unwrap_or(i64::MAX));
+        self.is_same_run(other) && rank(self) >= rank(other)
     }
 
     /// What has become of the failure. Returns `None` if its run is not among the target's
@@ -209,14 +229,10 @@ impl LogSubject {
     }
 }
 
-/// Whether a run of an earlier version belongs to the return from a failure. That can take two
-/// runs, if Helm's rollback starts a version which Belay replaces at once.
+/// Whether a run of an earlier version belongs to the return from a failure. That can take several
+/// runs, if one fails, or if Helm's rollback starts a version which Belay replaces at once.
 fn is_part_of_return(run: &Activation) -> bool {
-    match verdict(run) {
-        Some(Verdict::Failed) => false,
-        Some(Verdict::Healthy) => run.end_time.is_none(),
-        _ => true,
-    }
+    verdict(run) != Some(Verdict::Healthy) || run.end_time.is_none()
 }
 
 /// Whether a container has run in a rollout that failed for this reason, so that there is a log.
@@ -251,8 +267,9 @@ mod tests {
     #[rstest]
     #[case::short(b"one\n\ttwo\n".into(), vec!["one".into(), "\ttwo".into()])]
     #[case::windows(b"one\r\ntwo\r\n\r\n".into(), vec!["one".into(), "two".into()])]
-    #[case::many(numbers(1..=80).join("\n").into(), numbers(31..=80))]
-    #[case::endless(format!("{}end", "x".repeat(99_999)).into(), vec![format!("{}end", "x".repeat(4093))])]
+    #[case::many(numbers(1..=230).join("\n").into(), numbers(31..=230))]
+    #[case::long(vec!["x".repeat(1000); 20].join("\n").into(), vec!["x".repeat(1000); 16])]
+    #[case::endless(format!("{}end", "x".repeat(99_999)).into(), vec![format!("{}end", "x".repeat(16_381))])]
     #[case::not_utf_8(b"a\xff\x00b".into(), vec!["a\u{fffd}\0b".into()])]
     fn the_end_of_a_log_is_kept(#[case] log: Vec<u8>, #[case] expected: Vec<String>) {
         let kept = keep(Ok(&log), false).unwrap();
@@ -263,6 +280,10 @@ mod tests {
     #[case::empty(Ok(&b" \n"[..]), "the log is empty")]
     #[case::removed(
         Ok(&b"unable to retrieve container logs for containerd://1f"[..]),
+        "its node has deleted it"
+    )]
+    #[case::file_removed(
+        Ok(&b"failed to try resolving symlinks in path \"/var/log/pods/web/app/3.log\""[..]),
         "its node has deleted it"
     )]
     #[case::refused(Err("it is\nforbidden"), "it is forbidden")]

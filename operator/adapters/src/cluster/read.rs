@@ -89,7 +89,9 @@ impl Reader {
         let request = request_builder::<Pod>(namespace).logs(&source.pod, &params);
 
         let operation = format!("read the log of pod {namespace}/{}", source.pod);
-        within(timeout, &operation, self.sender.send_for_end(&operation, request, MAX_BYTES)).await
+        // This is more than Belay keeps, so that the kept part begins with a whole line.
+        let end = self.sender.send_for_end(&operation, request, 2 * MAX_BYTES);
+        within(timeout, &operation, end).await
     }
 
     /// Lists the Rollbacks of a target.

@@ -20,8 +20,8 @@ use crate::{key::Key, lookups::Ticket, operator::Operator, stores::Snapshot};
 
 /// How long a verdict or an apply waits for the read and the write together.
 const MAX_WAIT: Duration = Duration::from_millis(1_800);
-/// How much of that time the read may take.
-const READ_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How long the read may take. After `MAX_WAIT` it goes on although nothing waits for it.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Operator {
     pub(super) fn observe_failure_log(&self, key: &Key, snapshot: &Snapshot) -> LogFacts {
@@ -35,7 +35,7 @@ impl Operator {
     }
 
     /// Starts the read in the background. It counts as ended after `MAX_WAIT` at the latest, and a
-    /// slow write then goes on by itself.
+    /// slow read or write then goes on by itself.
     pub(super) fn look_up_failure_log(self: &Arc<Self>, key: &Key, query: &LogQuery) {
         self.memory.with(key, |state| state.log_reads.cancel_others(&query.subject));
 
@@ -67,7 +67,10 @@ impl Operator {
         };
 
         // A later read may have replaced this one.
-        if self.memory.if_present(key, |state| state.log_reads.is_pending(ticket)) != Some(true) {
+        let is_latest = self.memory.if_present(key, |state| {
+            state.log_reads.is_pending(ticket) || state.log_reads.get(&query.subject).is_some()
+        });
+        if is_latest != Some(true) {
             return;
         }
         let log = log.as_deref().map_err(String::as_str);

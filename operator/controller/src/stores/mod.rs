@@ -314,10 +314,10 @@ impl Stores {
 
 /// Implements [`CachedKind`] for a kind that is kept in the field `$records` of [`Contents`].
 macro_rules! impl_cached_kind {
-    ($kind:ty, $records:ident $(, $if_missing:literal)?) => {
+    ($kind:ty, $records:ident, page_size: $page_size:literal $(, $if_missing:literal)?) => {
         impl CachedKind for $kind {
             $(const EFFECT_IF_MISSING: Option<&str> = Some($if_missing);)?
-            const PAGE_SIZE: u32 = 250;
+            const PAGE_SIZE: u32 = $page_size;
 
             fn put(mut self, stores: &Stores) {
                 // No decision needs `managedFields`, and they are as large as the rest of the
@@ -340,9 +340,10 @@ macro_rules! impl_cached_kind {
     };
 }
 
-impl_cached_kind!(Rollback, rollbacks);
-impl_cached_kind!(ReleaseTarget, release_targets);
-impl_cached_kind!(AutomatedRollbackPolicy, policies, "no policy acts");
+impl_cached_kind!(Rollback, rollbacks, page_size: 250);
+// Each may come with the lines of a log, which the stores do not keep.
+impl_cached_kind!(ReleaseTarget, release_targets, page_size: 25);
+impl_cached_kind!(AutomatedRollbackPolicy, policies, page_size: 250, "no policy acts");
 
 #[cfg(test)]
 mod pause_tests;

@@ -32,7 +32,7 @@ pub(crate) fn find(
     // The kubelet finds an earlier run only through its exit, which it sometimes loses.
     let (symptom, pod, container) = candidates.max_by_key(|(symptom, pod, container)| {
         let is_followed = limits.followed_containers.contains(&container.name);
-        (*symptom, is_followed, container.exit.is_some(), Reverse(&pod.name))
+        (*symptom, is_followed, container.exit.is_some(), Reverse((pod.created, &pod.name)))
     })?;
 
     // Until the kubelet reacts to an exit, the run that has ended is still the current one.
@@ -42,6 +42,13 @@ pub(crate) fn find(
         container: container.name.name.clone(),
         previous: symptom >= Symptom::Crashed && !has_just_exited,
     })
+}
+
+/// When the oldest container of the current template started that runs, but is not ready.
+pub(crate) fn unready_since(observed: &[PodFacts]) -> Option<Timestamp> {
+    let containers = pods::new_containers(observed).map(|(_, container)| container);
+    let unready = containers.filter(|container| container.running && !container.ready);
+    unready.filter_map(|container| container.started).min()
 }
 
 fn symptom(container: &ContainerFacts, limits: &RolloutLimits, now: Timestamp) -> Option<Symptom> {

@@ -1,11 +1,12 @@
 //! Decides when Belay reads the log of a failing version, and when it deletes the lines.
 //!
 //! Whoever hears of a failure may delete the pods at once, so the read comes before the verdict.
-//! The controller ends every read within two seconds, and a plan asks only whether it has ended.
-//! A person or Helm may also roll back before any verdict, so Belay makes a provisional read as
-//! soon as a new container crashes repeatedly.
+//! The controller reports every read as ended within two seconds, and a plan waits only for that.
+//! Helm may also roll back before any verdict, so Belay makes provisional reads of a new container
+//! that crashes repeatedly or stays unready.
 
 use belay_api::{Release, conditions::find, reasons::HealthyReason, target::StalledReason};
+use jiff::{SignedDuration, Timestamp};
 
 use super::{ApplyReason, Intent, Lookup, Plan, Step, rollout::Rollout, target_view::Target};
 use crate::{
@@ -17,7 +18,12 @@ use crate::{
     },
     observed::Observed,
     settings::Settings,
+    time,
 };
+
+/// The seconds after which Belay first reads the log of an unready container. The cause may be
+/// logged later, so it reads again whenever that time has doubled.
+const FIRST_UNREADY_READ: i64 = 15;
 
 /// A log that should be read.
 struct DueRead {
@@ -34,7 +40,7 @@ pub(super) fn read(target: &Target<'_>, rollout: &Rollout, mut plan: Plan) -> Pl
     }
     let Some(Some(record)) = target.observed.target.value() else { return plan };
     let due = match target.active {
-        Some(active) => read_of_run(target, active, rollout, &plan),
+        Some(active) => read_of_run(target, active, rollout, &mut plan),
         None => read_of_first_rollout(target, &plan),
     };
     let Some(DueRead { subject, source, precedes_step }) = due else { return plan };
@@ -43,10 +49,7 @@ pub(super) fn read(target: &Target<'_>, rollout: &Rollout, mut plan: Plan) -> Pl
     let stored = facts.stored.as_ref().filter(|stored| stored.subject.is_same_run(&subject));
     let mut earlier_reads =
         stored.map(|stored| &stored.subject).into_iter().chain(&facts.attempted);
-    let is_done = earlier_reads.any(|earlier| {
-        earlier.is_same_run(&subject) && (subject.provisional || !earlier.provisional)
-    });
-    if is_done {
+    if earlier_reads.any(|earlier| earlier.covers(&subject)) {
         return plan;
     }
 
@@ -66,33 +69,56 @@ fn read_of_run(
     target: &Target<'_>,
     active: &Release,
     rollout: &Rollout,
-    plan: &Plan,
+    plan: &mut Plan,
 ) -> Option<DueRead> {
     let run = open_activation(active)?;
-    let subject = |provisional| LogSubject {
-        version: tag(active).to_owned(),
-        ordinal: Some(run.ordinal),
-        provisional,
-    };
+    let version = tag(active).to_owned();
+    let subject = LogSubject { version, ordinal: Some(run.ordinal), ..LogSubject::default() };
+    let rolls_back =
+        matches!(plan.step, Some(Step::Apply(Intent { reason: ApplyReason::Rollback, .. })));
 
-    let (source, precedes_step) = match rollout.state.as_ref()? {
-        RolloutState::Failed(failure) if run.verdict.is_none() => {
-            (source_of_failure(target, failure), true)
-        }
-        RolloutState::Failed(_) => return None,
+    let source = match rollout.state.as_ref()? {
         // Pods that crash after their bake get no verdict, but a policy or a person may roll back.
-        RolloutState::Healthy => {
-            let Some(Step::Apply(Intent { reason: ApplyReason::Rollback, .. })) = &plan.step else {
-                return None;
-            };
-            (Ok(find_source(target, Symptom::CrashedRepeatedly)?), true)
-        }
-        // The version that a rollback returns to may crash while it starts. Its lines must not
-        // replace those of the failure, unless it fails too.
+        RolloutState::Healthy if rolls_back => Ok(find_source(target, Symptom::CrashedRepeatedly)?),
+        _ if run.verdict.is_some() => return None,
+        // The version that a rollback returns to may fail because of the one that failed first.
+        // Its own pods stay, so `kubectl logs` still shows their lines.
+        _ if is_proven(active) && has_lines_of_undone_failure(target) => return None,
+        RolloutState::Failed(failure) => source_of_failure(target, failure),
+        _ if rolls_back => Ok(find_source(target, Symptom::Unready)?),
         _ if is_proven(active) => return None,
-        _ => (Ok(find_source(target, Symptom::CrashedRepeatedly)?), false),
+        _ => return provisional_read(target, subject, &mut plan.wake),
     };
-    Some(DueRead { subject: subject(!precedes_step), source, precedes_step })
+    Some(DueRead { subject, source, precedes_step: true })
+}
+
+fn has_lines_of_undone_failure(target: &Target<'_>) -> bool {
+    let Some(stored) = &target.observed.automation.failure_log.stored else { return false };
+    let releases: Vec<_> = target.releases().collect();
+    stored.problem.is_none() && stored.subject.state(&releases) == Some(FailureState::Undone)
+}
+
+/// The last provisional read that has become due. `wake` is moved to the time of the next one.
+fn provisional_read(
+    target: &Target<'_>,
+    mut subject: LogSubject,
+    wake: &mut Option<Timestamp>,
+) -> Option<DueRead> {
+    subject.provisional = true;
+    if let Some(source) = find_source(target, Symptom::CrashedRepeatedly) {
+        return Some(DueRead { subject, source: Ok(source), precedes_step: false });
+    }
+
+    let since = log_source::unready_since(target.last_seen_pods())?;
+    let mut next_read = FIRST_UNREADY_READ;
+    while next_read <= time::between(since, target.now).as_secs() {
+        subject.unready_for = Some(next_read);
+        next_read *= 2;
+    }
+    time::keep_earliest(wake, time::after_signed(since, SignedDuration::from_secs(next_read)));
+
+    let source = subject.unready_for.and(find_source(target, Symptom::Unready))?;
+    Some(DueRead { subject, source: Ok(source), precedes_step: false })
 }
 
 /// A workload's first rollout has no Release and no verdict. It fails by stalling.
@@ -107,7 +133,8 @@ fn read_of_first_rollout(target: &Target<'_>, plan: &Plan) -> Option<DueRead> {
     let source = find_source(target, weakest)?;
 
     let version = target.live_version().tag;
-    let subject = LogSubject { version, ordinal: None, provisional: !has_failed };
+    let subject =
+        LogSubject { version, ordinal: None, provisional: !has_failed, unready_for: None };
     Some(DueRead { subject, source: Ok(source), precedes_step: false })
 }
 

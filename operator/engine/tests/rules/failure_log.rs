@@ -181,7 +181,7 @@ fn a_rollback_after_the_bake_keeps_only_the_log_of_a_crash(
 }
 
 #[test]
-fn the_version_that_belay_returns_to_replaces_the_lines_only_if_it_fails_too() {
+fn a_failed_rollback_keeps_the_lines_of_the_version_that_failed_first() {
     let mut case = updating(&json!([crashing("app")]));
     case.fate = Fate::Hangs;
     case.work(600);
@@ -190,7 +190,27 @@ fn the_version_that_belay_returns_to_replaces_the_lines_only_if_it_fails_too() {
     case.settle(60);
     assert_eq!(kept(&case), Some(("v1.1.0", FailureState::Undone)));
     case.settle(600);
-    assert_eq!(kept(&case), Some(("v1.0.0", FailureState::InPlace)));
+    assert_eq!(case.stalled().as_deref(), Some("RollbackFailed"));
+    assert_eq!(kept(&case), Some(("v1.1.0", FailureState::Undone)));
+}
+
+#[rstest]
+#[case::while_it_may_be_starting(14, None)]
+#[case::first(15, Some(15))]
+#[case::at_helms_default_timeout(300, Some(240))]
+fn an_unready_container_is_read_ever_less_often_and_before_a_rollback(
+    #[case] seconds: i64,
+    #[case] last_read: Option<i64>,
+) {
+    let read_at = |case: &Case| stored(case).map(|stored| stored.time.as_second() - START);
+    let mut case = updating(&json!([running("app", 0, 0)]));
+    case.settle(seconds);
+    assert_eq!(read_at(&case), last_read);
+
+    case.request_rollback("back", "", InitiatorType::User);
+    case.settle(HOUR);
+    assert_eq!(read_at(&case), Some(seconds));
+    assert_eq!(kept(&case), Some(("v1.1.0", FailureState::Undone)));
 }
 
 #[test]

@@ -1,22 +1,16 @@
 //! Finds the last lines of a failed version's log, or says why there are none.
 //!
-//! The lines may hold secrets, so only `why` and the dashboard use this module. They must not pass
-//! for the cause of anything later, so a target that has another problem by now shows none.
+//! The lines may hold secrets, so only `why` and the dashboard use this module.
 
-use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::StalledReason};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
-    advice::is_block,
     annotations::annotation,
     failure_log::{FailureLog, FailureState, LogSource, LogSubject, has_log},
     history::{has_failed, last_activation, reason, tag},
 };
 use jiff::Timestamp;
 
-use super::{
-    age,
-    diagnosis::{CauseOrigin, Diagnosis, Severity},
-    setup::operator_of,
-};
+use super::{age, setup::operator_of};
 use crate::{print::clean, read::Snapshot};
 
 /// What a tab in a log becomes. Stack traces are often indented with tabs.
@@ -39,16 +33,11 @@ struct Failure<'s> {
 }
 
 impl LastLines {
-    pub fn find(
-        snapshot: &Snapshot,
-        prefix: &AnnotationPrefix,
-        diagnosis: &Diagnosis,
-        now: Timestamp,
-    ) -> Option<Self> {
+    pub fn find(snapshot: &Snapshot, prefix: &AnnotationPrefix, now: Timestamp) -> Option<Self> {
         let others = snapshot.members.iter().filter(|member| member.name != snapshot.name);
         let failures = std::iter::once(snapshot)
             .chain(others)
-            .filter_map(|member| last_failure(member, prefix, diagnosis));
+            .filter_map(|member| last_failure(member, prefix));
         // Among equals, the first one wins, which is the target's own.
         let Failure { member, subject, log } = failures.min_by_key(|failure| {
             let has_lines = failure.log.as_ref().is_some_and(|log| log.record.problem.is_none());
@@ -74,7 +63,7 @@ impl LastLines {
             heading: format!(
                 "The log of {version} ended like this (pod {pod}, container {container}, {age} ago):"
             ),
-            lines: lines.map(|line| clean::line(&line.replace('\t', TAB)).into_owned()).collect(),
+            lines: lines.map(|line| plain_text(&line)).collect(),
         })
     }
 
@@ -83,19 +72,15 @@ impl LastLines {
     }
 }
 
-/// Returns the failure of `member` that the diagnosis is about, with its log if one is stored.
-fn last_failure<'s>(
-    member: &'s Snapshot,
-    prefix: &AnnotationPrefix,
-    diagnosis: &Diagnosis,
-) -> Option<Failure<'s>> {
+/// Returns the last failure of `member`, with its log if one is stored.
+fn last_failure<'s>(member: &'s Snapshot, prefix: &AnnotationPrefix) -> Option<Failure<'s>> {
     member.releases.value()?;
     let releases: Vec<_> = member.releases.values().collect();
     let is_shown = |subject: &LogSubject| match subject.state(&releases) {
         Some(FailureState::InPlace) => {
             subject.ordinal.is_some() || current_tag(member) == Some(&subject.version)
         }
-        Some(FailureState::Undone) => !has_later_problem(diagnosis, &subject.version),
+        Some(FailureState::Undone) => true,
         Some(FailureState::Outdated) | None => false,
     };
 
@@ -110,6 +95,12 @@ fn last_failure<'s>(
     Some(Failure { member, subject, log: None })
 }
 
+/// Removes colour codes, and makes any other control character harmless.
+fn plain_text(line: &str) -> String {
+    let without_colours = anstream::adapter::strip_str(line).to_string();
+    clean::line(&without_colours.replace('\t', TAB)).into_owned()
+}
+
 fn current_tag(snapshot: &Snapshot) -> Option<&String> {
     snapshot.status()?.current.as_ref()?.tag.as_ref()
 }
@@ -119,23 +110,7 @@ fn failed_run_with_log(release: &Release) -> Option<LogSubject> {
         return None;
     }
     let ordinal = Some(last_activation(release)?.ordinal);
-    Some(LogSubject { version: tag(release).to_owned(), ordinal, provisional: false })
-}
-
-/// Whether something else has gone wrong since the target left the `failed` version.
-fn has_later_problem(diagnosis: &Diagnosis, failed: &str) -> bool {
-    if diagnosis.troubled_pod.is_some() {
-        return true;
-    }
-    let Some(cause) = &diagnosis.cause else { return false };
-
-    let follows_from_failure = match &cause.origin {
-        CauseOrigin::Rollback => true,
-        CauseOrigin::Candidate { tag, gate } => tag == failed && gate.is_some_and(is_block),
-        CauseOrigin::Stall => cause.reason.parse() == Ok(StalledReason::BreakerOpen),
-        _ => false,
-    };
-    cause.severity == Severity::Broken && !follows_from_failure
+    Some(LogSubject { version: tag(release).to_owned(), ordinal, ..LogSubject::default() })
 }
 
 fn describe_missing_log(snapshot: &Snapshot, version: &str) -> String {

@@ -19,7 +19,7 @@ use belay_engine::{
     reverted::find_revert,
     slim::Pod,
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 use super::{
@@ -224,6 +224,28 @@ impl TroubledPod {
             }
             status => explain::<HealthyReason>(status),
         }
+    }
+}
+
+/// The oldest pod of the newest revision that runs, but has been unready for longer than most pods
+/// take to start.
+pub struct UnreadyPod {
+    pub name: String,
+    pub since: Timestamp,
+}
+
+impl UnreadyPod {
+    const USUAL_START: SignedDuration = SignedDuration::from_secs(30);
+
+    pub fn find(snapshot: &Snapshot, now: Timestamp) -> Option<Self> {
+        let unready = newest_pods(snapshot).map(pod_facts).filter(|pod| {
+            let is_running = pod.containers.iter().any(|container| container.running);
+            is_running && !pod.ready && !pod.deleting && !pod.disrupted
+        });
+        let oldest = unready.min_by_key(|pod| pod.created)?;
+        let since = oldest.ready_changed.unwrap_or(oldest.created);
+        (now.duration_since(since) >= Self::USUAL_START)
+            .then_some(Self { name: oldest.name, since })
     }
 }
 

@@ -110,7 +110,7 @@ impl WhyReport {
         let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.is(NextStep::Why));
         let mut report = Self {
             title: chain.title,
-            last_lines: LastLines::find(snapshot, &prefix, &diagnosis, now),
+            last_lines: LastLines::find(snapshot, &prefix, now),
             next_steps: steps.map(|step| step.text.clone()).collect(),
             retry: diagnosis.retry.clone(),
             ..Self::default()

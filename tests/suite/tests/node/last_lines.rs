@@ -23,7 +23,7 @@ pub(crate) const NAME: &str = "last-lines";
 
 /// Prints more lines than Belay keeps. The last ones have a colour and a byte that is no UTF-8.
 const CRASH: &str = r"frame=0
-    while [ $frame -lt 80 ]; do frame=$((frame + 1)); printf '\tat frame %s\n' $frame; done
+    while [ $frame -lt 230 ]; do frame=$((frame + 1)); printf '\tat frame %s\n' $frame; done
     printf '\033[31mpanic\377: no such table\n'; exit 1";
 
 pub(crate) async fn play(node: &RealNode, images: &Images<'_>, home: &str) -> Result<()> {
@@ -136,9 +136,8 @@ impl<'n> Job<'n> {
 
 /// Waits until the pods of the failed version are gone, and `why` shows the end of their log.
 async fn shows_the_trace(node: &RealNode, namespace: &str, version: &str) -> Result<()> {
-    let frames = (32..=80).map(|frame| format!("    at frame {frame}"));
-    let expected: Vec<_> =
-        frames.chain(["^[[31mpanic\u{fffd}: no such table".to_owned()]).collect();
+    let frames = (32..=230).map(|frame| format!("    at frame {frame}"));
+    let expected: Vec<_> = frames.chain(["panic\u{fffd}: no such table".to_owned()]).collect();
 
     let look = || async {
         let kubectl = node.cluster.tool(Binary::Kubectl)?.args(["get", "pods", "-n", namespace]);

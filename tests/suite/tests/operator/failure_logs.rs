@@ -65,7 +65,7 @@ async fn the_lines_are_stored_by_the_verdict_and_reach_no_debug_page() -> Result
     "the API server answered 403: pods/log is forbidden"
 )]
 #[case::empty(Fault::Answer(Answer::new(StatusCode::OK).body("")), "the log is empty")]
-#[case::slow(Fault::Hang, "no whole answer within 1.5 s")]
+#[case::slow(Fault::Hang, "no whole answer within 10 s")]
 #[tokio::test]
 async fn a_log_that_cannot_be_read_leaves_its_reason(
     #[case] fault: Fault,

@@ -74,7 +74,7 @@ async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
     webhook.heard(&bed, "release.blocked").await?;
     let event = webhook.heard(&bed, "rollback.succeeded").await?;
     assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
-    assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
+    assert_eq!(event["next"], format!("kubectl release why web -n {}", bed.namespace));
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     operator.stop().await?;
 

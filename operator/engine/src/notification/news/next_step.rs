@@ -25,16 +25,17 @@ impl<'a> NotifiedTarget<'a> {
     /// The command that shows more about an event. It changes nothing.
     pub(super) fn command_for_details(&self, kind: EventKind) -> String {
         let step = match kind {
-            EventKind::Succeeded
-            | EventKind::RolledBack
-            | EventKind::Blocked
-            | EventKind::Restored => NextStep::History,
-            EventKind::Stalled | EventKind::Offered => NextStep::Why,
+            EventKind::Succeeded | EventKind::Restored => NextStep::History,
+            // Only `why` shows the log of a failed version.
             EventKind::Failed
             | EventKind::Crashing
-            | EventKind::Withdrawn
+            | EventKind::RolledBack
+            | EventKind::Blocked
             | EventKind::RollbackFailed
             | EventKind::Unavailable
+            | EventKind::Stalled
+            | EventKind::Offered => NextStep::Why,
+            EventKind::Withdrawn
             | EventKind::Held
             | EventKind::Unheld
             | EventKind::Resumed

@@ -77,7 +77,7 @@ impl NotifiedTarget<'_> {
         }
         // A rollback by Belay would restore the image without its chart.
         if event.situation.is_left_to_job {
-            return Some(Event { next: self.command_for_details(EventKind::Failed), ..event });
+            return Some(event);
         }
 
         let mut steps = Vec::from_iter(self.adviser(after).planned_step());

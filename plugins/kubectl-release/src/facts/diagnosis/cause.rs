@@ -173,7 +173,19 @@ fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
     let severity =
         if has_rollout_problem(evidence.state) { Severity::Broken } else { Severity::Busy };
     let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.reason_text);
-    Some(cause.with_message(&progressing.message).explained_by::<ProgressingReason>())
+    let message = match &evidence.unready_pod {
+        Some(pod) if reason == Rolling => {
+            let age = age::format_between(pod.since, evidence.now);
+            let unready = format!("pod {} has been unready for {age}", pod.name);
+            if progressing.message.is_empty() {
+                unready
+            } else {
+                format!("{}; {unready}", progressing.message)
+            }
+        }
+        _ => progressing.message.clone(),
+    };
+    Some(cause.with_message(&message).explained_by::<ProgressingReason>())
 }
 
 fn from_pod(pod: &TroubledPod) -> Cause {

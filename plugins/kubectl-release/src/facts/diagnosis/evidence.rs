@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::{
     facts::{
         live::LiveWorkload,
-        obstacle::{StuckRelease, TroubledPod},
+        obstacle::{StuckRelease, TroubledPod, UnreadyPod},
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -25,6 +25,7 @@ pub(super) struct Evidence<'a> {
     pub rollback_reason: Option<&'a str>,
     pub stuck_release: Option<&'a StuckRelease>,
     pub troubled_pod: Option<&'a TroubledPod>,
+    pub unready_pod: Option<UnreadyPod>,
     /// The names to put into suggested commands.
     pub placeholders: Placeholders<'a>,
     pub now: Timestamp,

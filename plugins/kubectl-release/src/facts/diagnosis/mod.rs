@@ -26,7 +26,7 @@ use super::{
     explanation::{Placeholders, collect_placeholders},
     history::rollback_cause,
     live::LiveWorkload,
-    obstacle::{StuckRelease, TroubledPod},
+    obstacle::{StuckRelease, TroubledPod, UnreadyPod},
     setup::{self, SetupProblem},
     summary::TargetSummary,
 };
@@ -82,6 +82,7 @@ impl Diagnosis {
             rollback_reason: rollback_reason.as_deref(),
             stuck_release: stuck_release.as_ref(),
             troubled_pod: troubled_pod.as_ref(),
+            unready_pod: UnreadyPod::find(snapshot, now),
             placeholders: Placeholders {
                 pod: troubled_pod.as_ref().map(TroubledPod::name),
                 ..collect_placeholders(snapshot, prefix, namespace, now)

@@ -89,7 +89,7 @@ fn can_end_failing_update(evidence: &Evidence<'_>) -> bool {
     let on_failure =
         evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::OnFailure));
 
-    evidence.troubled_pod.is_some()
+    (evidence.troubled_pod.is_some() || evidence.unready_pod.is_some())
         && is_unjudged_update
         && !is_rolling_back
         && on_failure != Some(OnFailure::Stop.as_str())

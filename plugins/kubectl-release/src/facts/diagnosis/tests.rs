@@ -339,3 +339,16 @@ fn only_a_note_that_needs_a_person_is_a_warning(#[case] note: Note, #[case] is_w
     let warnings: Vec<_> = remarks.iter().map(|remark| remark.is_warning).collect();
     assert_eq!(warnings, [is_warning]);
 }
+
+#[rstest]
+#[case::starting(29, "")]
+#[case::overdue(100, "pod cart-1 has been unready for 100s")]
+fn a_rollout_says_how_long_its_pod_has_been_unready(#[case] age: i64, #[case] expected: &str) {
+    let mut scene = Scene::progressing(ProgressingReason::Rolling).pod(
+        &json!({ "running": {} }),
+        &json!({}),
+        0,
+    );
+    scene.pods[0]["metadata"]["creationTimestamp"] = json!(at(NOW - age));
+    assert_eq!(scene.cause().message, expected);
+}

@@ -126,7 +126,7 @@ pub const FIGURES: [Figure; 40] = [
         at_most: 0.0,
         measure: Measure::Count(operator::groups_writes),
     },
-    // The same targets in their groups, each with 4 KiB of a failed version's log.
+    // The same targets in their groups, each with 16 KiB of a failed version's log.
     Figure {
         name: "operator/logs-memory",
         at_most: 60.0,

@@ -129,7 +129,7 @@ impl TargetPage {
             None => Badge::new(icon, state),
         };
         page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
-        page.last_lines = LastLines::find(snapshot, &inputs.prefix, &diagnosis, options.now);
+        page.last_lines = LastLines::find(snapshot, &inputs.prefix, options.now);
         page.remarks = inputs.remarks(&diagnosis);
         page.remarks.extend(automation::rows(snapshot).iter().map(Badge::from));
         page

@@ -44,7 +44,11 @@ async fn store_log(scene: &Scene, target: ReleaseTarget) -> Result<()> {
     let pod = format!("{name}-5d9c7b6f48-x2x7k");
     let query = LogQuery {
         target_uid: String::new(),
-        subject: LogSubject { version: "v1.0.0".to_owned(), ordinal: Some(1), provisional: false },
+        subject: LogSubject {
+            version: "v1.0.0".to_owned(),
+            ordinal: Some(1),
+            ..LogSubject::default()
+        },
         source: Ok(LogSource { pod, container: "app".to_owned(), previous: true }),
         has_earlier_lines: false,
     };
