@@ -5,7 +5,7 @@
 
 use belay_api::{
     NamedValue,
-    annotations::Mode,
+    annotations::{AnnotationKey, Mode},
     conditions::TargetCondition,
     gates::WaitReason,
     reasons::{HeldReason, TargetReadyReason},
@@ -291,9 +291,25 @@ fn describe_wait(evidence: &Evidence<'_>) -> Option<String> {
         return None;
     }
 
+    // The kubelet's restarts decide the exact moment, so the status has only the deadline.
+    if waiting.reason.known() == Some(WaitReason::Deadline) && fails_fast(evidence) {
+        return Some(format!(
+            "With {}, a crash loop, a missing image or a missing Secret fails the rollout within \
+             about a minute.",
+            evidence.prefix.key(AnnotationKey::FailFast)
+        ));
+    }
+
     let meaning = match explain::<WaitReason>(waiting.reason.as_str()) {
         Some(explanation) => explanation.clause(),
         None => waiting.reason.to_string(),
     };
     Some(format!("In {}: {meaning}.", age::format_between(evidence.now, until)))
+}
+
+/// Whether a container has a problem, and the operator need not wait for the deadline.
+fn fails_fast(evidence: &Evidence<'_>) -> bool {
+    let setting =
+        evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::FailFast));
+    setting == Some("true") && evidence.troubled_pod.is_some_and(|pod| pod.container.is_some())
 }

@@ -352,3 +352,20 @@ fn a_rollout_says_how_long_its_pod_has_been_unready(#[case] age: i64, #[case] ex
     scene.pods[0]["metadata"]["creationTimestamp"] = json!(at(NOW - age));
     assert_eq!(scene.cause().message, expected);
 }
+
+#[rstest]
+#[case("true", "CrashLoopBackOff", "With belay.dev/fail-fast, ")]
+#[case("true", "ContainerCreating", "In 9m: ")]
+#[case("false", "CrashLoopBackOff", "In 9m: ")]
+fn the_countdown_respects_fail_fast(
+    #[case] fail_fast: &str,
+    #[case] pod: &str,
+    #[case] expected: &str,
+) {
+    let rolling = Scene::progressing(ProgressingReason::Rolling);
+    let mut scene = rolling.annotated("fail-fast", fail_fast).pod_waits(pod);
+    scene.status.waiting =
+        from_value(json!({ "reason": "Deadline", "until": at(NOW + 540) })).unwrap();
+    let countdown = scene.cause().upcoming_action.unwrap();
+    assert!(countdown.starts_with(expected), "{countdown}");
+}

@@ -2,7 +2,7 @@
 
 use belay_api::{
     AnnotationPrefix, NextStep,
-    target::{Gate, UpdateStep},
+    target::{Gate, Note, ProgressingReason, UpdateStep},
 };
 use belay_engine::advice::{Placeholders, Suggestion};
 use belay_ownership::Identity;
@@ -21,9 +21,10 @@ use crate::{
     facts::{
         helm::{DeclaredImage, RELEASE_NAME},
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
-        obstacle::StuckRelease,
+        obstacle::{StuckRelease, note_message},
+        summary::TargetSummary,
     },
-    print::{Line, Paint, Table, table::Shrink},
+    print::{Icon, Line, Paint, Table, table::Shrink},
     read::{
         Fact,
         fleet::{Fleet, ListedTarget, prefix_of},
@@ -114,7 +115,8 @@ fn gate_label(gate: Gate) -> &'static str {
     }
 }
 
-/// Returns a note for each newer release that needs a person, or that the table has no room for.
+/// Returns a note for each rollout whose pods fail, and for each newer release that needs a person
+/// or that the table has no room for.
 pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> Vec<String> {
     let shows_wanted = table.shows("WANTED", options.style);
     let mut notes = Vec::new();
@@ -140,7 +142,8 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
                 notes.push(format!("{heading} {}", version.message));
             }
         }
-        if let Some(text) = describe_incomplete_first_rollout(listed, &summary) {
+        let first_rollout = describe_incomplete_first_rollout(listed, &summary);
+        if let Some(text) = first_rollout.or_else(|| describe_failing_rollout(listed, &summary)) {
             notes.push(format!("{heading} {text}; run: {}", command(NextStep::Why.into())));
         }
         // Without a gate, Belay is unsure which version is next, so none of the above names it.
@@ -151,6 +154,18 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
         }
     }
     notes
+}
+
+/// Describes the pod that keeps a rollout from succeeding, for which STATUS says only `Progressing`.
+fn describe_failing_rollout(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
+    let status = listed.status()?;
+    let progress = summary.progressing.as_ref()?;
+    // The operator notes a crash loop only after several restarts.
+    let about_a_pod = Some(progress.message.as_str()).filter(|message| {
+        message.starts_with("pod ") && progress.reason != Some(ProgressingReason::Unschedulable)
+    });
+    let problem = note_message(status, Note::CrashLoop).or(about_a_pod)?;
+    Some(format!("{} is failing: {problem}", status.current.as_ref()?.tag.as_ref()?))
 }
 
 /// Returns all cells of a target's row, including the wide ones.
@@ -196,10 +211,13 @@ pub(super) fn row_cells(
         _ => summary.sentence(),
     };
 
+    let is_failing = describe_failing_rollout(listed, &summary).is_some();
+    let icon = if is_failing { Icon::Bad } else { summary.icon() };
+
     vec![
         target.namespace().unwrap_or_default().into(),
         target.name_any().into(),
-        Line::styled(summary.icon().paint(), summary.reason_text.clone()),
+        Line::styled(icon.paint(), summary.reason_text.clone()),
         image.into(),
         wanted,
         live.map_or_else(|| missing_cell(listed), ready_cell),
