@@ -11,6 +11,7 @@ pub mod history;
 pub mod hold;
 mod jobs;
 pub mod leave;
+mod mistaken;
 pub mod names;
 pub mod outdated;
 pub mod owners;

@@ -19,6 +19,7 @@ use serde_json::json;
 use super::{
     change::{patch_params, post_params, print_result, warn_of_outages},
     display::format_rfc3339,
+    mistaken,
 };
 use crate::{
     Cluster, Error, Exit, Session,
@@ -82,6 +83,7 @@ pub(crate) async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<
     }
 
     let cluster = session.cluster()?;
+    mistaken::check_record(args.name.as_str(), session).await?;
     refuse_followed_target(&cluster, args.name.as_str()).await?;
     let written = create_or_patch(&cluster, &release, args.change.dry_run).await?;
     print_result(&written, "recorded", &args.change, session)?;

@@ -4,7 +4,6 @@ pub mod args;
 mod create;
 mod follow;
 mod lines;
-mod mistaken;
 
 use belay_api::{NamedValue as _, NextStep, rollback::Driver, shell::quote};
 use serde_json::Value;
@@ -62,9 +61,7 @@ async fn select_targets(
         1 => {}
         _ => return Err(Error::usage("names, --all and -l exclude each other")),
     }
-    if let [first, further @ ..] = args.names.as_slice() {
-        Box::pin(mistaken::refuse_versions(first, further, session)).await?;
-    }
+    Box::pin(super::mistaken::check_rollback(&args.names, session)).await?;
     // For `--all` and `-l`, clap has required `--yes` already.
     if args.names.len() > 1 && !args.yes {
         return Err(Error::usage("several targets are rolled back only with --yes"));
