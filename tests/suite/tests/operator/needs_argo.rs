@@ -2,12 +2,16 @@
 
 mod cd;
 
-use anyhow::{Result, ensure};
-use belay_suite::operator::{Bed, Running};
+use anyhow::{Context as _, Result, ensure};
+use belay_suite::{
+    guide::bed::read_page,
+    operator::{Bed, Running, Wiring},
+};
 use belay_testkit::{
     argo,
     github::{Matching, Reply, Times},
 };
+use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::{
@@ -33,6 +37,10 @@ async fn settled(
         Ok(value)
     })
     .await
+}
+
+fn has_ended(phase: &str) -> bool {
+    !["Pending", "Running"].contains(&phase)
 }
 
 #[tokio::test]
@@ -83,9 +91,7 @@ async fn argo_rollouts_ends_belays_runs_as_recorded() -> Result<()> {
             )
             .await?;
         }
-        let run =
-            settled(&bed, &run, "/status/phase", |phase| !["Pending", "Running"].contains(&phase))
-                .await?;
+        let run = settled(&bed, &run, "/status/phase", has_ended).await?;
         let status =
             json!({ "phase": run["status"]["phase"], "message": run["status"]["message"] });
         written[case] =
@@ -93,5 +99,53 @@ async fn argo_rollouts_ends_belays_runs_as_recorded() -> Result<()> {
     }
     wait_for_release(&bed, "web", "v1", ("Healthy", "False", "AnalysisFailed")).await?;
     ensure!(written == recorded()?, "recordings/analysis.json should be:\n{written:#}");
+    operator.stop().await
+}
+
+/// A mock gives Prometheus's answer to the query of the guide's template.
+#[rstest]
+#[case::no_requests(Some("NaN"), "Successful", "1.1.0")]
+#[case::no_request_ever(None, "Error", "1.1.0")]
+#[case::few_errors(Some("0.01"), "Successful", "1.1.0")]
+#[case::many_errors(Some("0.2"), "Failed", "1.0.0")]
+#[tokio::test]
+async fn the_guides_metric_rolls_back_only_for_errors(
+    #[case] share: Option<&str>,
+    #[case] phase: &str,
+    #[case] stays: &str,
+) -> Result<()> {
+    let bed = Bed::apart("metric").await?;
+    let _controller = argo::ArgoRollouts::start(bed.world.cluster).await?;
+    let samples = Vec::from_iter(share.map(|share| json!({ "metric": {}, "value": [1, share] })));
+    let body =
+        json!({ "status": "success", "data": { "resultType": "vector", "result": samples } });
+    let reply = Reply::Answer { status: 200, headers: Vec::new(), body: body.to_string() };
+    bed.github.script(Matching::path("/api/v1/query"), Times::Always, reply)?;
+
+    let operator = bed.following(Wiring::default()).await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    operator.stop().await?;
+
+    let page = read_page("analysis")?;
+    let block = page.split("```").find_map(|block| block.strip_prefix("yaml"));
+    let mut template: Value = serde_yaml::from_str(block.context("no template")?)?;
+    let metric = &mut template["spec"]["metrics"][0];
+    metric["interval"] = "1s".into();
+    metric["consecutiveErrorLimit"] = 0.into();
+    metric["provider"]["prometheus"]["address"] = bed.github.base_url().to_string().into();
+    argo::apply(bed.world.cluster, &bed.namespace, &[template]).await?;
+    let operator = Running::start(&bed, analysing())?;
+
+    let run = format!("analysisrun/{}", runs(&bed, 1).await?[0]);
+    let run = settled(&bed, &run, "/status/phase", has_ended).await?;
+    assert_eq!(run["status"]["phase"], phase, "{}", run["status"]);
+    let required = match phase {
+        "Successful" => ("RollbackRequired", "False", "AnalysisSuccessful"),
+        "Failed" => ("RollbackRequired", "True", "AnalysisFailed"),
+        _ => ("RollbackRequired", "Unknown", "AnalysisError"),
+    };
+    wait_for_release(&bed, "web", "v1.1.0", required).await?;
+    bed.wait_for_image("web", &bed.image(stays)).await?;
     operator.stop().await
 }
