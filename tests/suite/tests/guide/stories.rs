@@ -8,7 +8,10 @@ use belay_suite::{
     guide::{bed::Bed, session::top},
     helms::Major,
 };
-use belay_testkit::cluster::{Options, PrivateCluster, pki::Authority};
+use belay_testkit::{
+    cluster::{Options, PrivateCluster, pki::Authority},
+    keda::Keda,
+};
 use rstest::rstest;
 
 /// The files of a story, after the beginning that all stories share.
@@ -74,6 +77,13 @@ async fn a_failed_update_says_why() -> Result<()> {
     ensure!(chat.iter().all(|line| !line.contains("discount_code")), "{chat:#?}");
     ensure!(chat.iter().all(|line| !line.contains("`1.0.1` serves")), "{chat:#?}");
     Ok(())
+}
+
+#[tokio::test]
+async fn needs_keda_the_first_advice_ends_an_outage_from_bad_values() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let _keda = Keda::start(private.cluster).await?;
+    play(&Bed::installed_in(private.cluster, &[]).await?, "outage", Major::Four).await
 }
 
 #[tokio::test]
