@@ -30,6 +30,11 @@ annotationPrefix: belay.dev
 # of this Helm release.
 scope: cluster
 
+# The only namespaces in which Belay may change workloads, such as [shop, billing]. They must exist already, because the
+# chart creates a RoleBinding in each. Elsewhere Belay only shows what it would deploy. An empty list means nowhere, and
+# null means everywhere. A list needs the scope "cluster".
+writeNamespaces: null
+
 # The kinds of workload that Belay follows: any of Deployment, StatefulSet and CronJob. The operator gets permissions
 # only for these kinds.
 kinds: [Deployment]

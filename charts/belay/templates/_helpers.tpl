@@ -118,6 +118,9 @@ win over a tag or a repository that the user sets.
 {{/* Rejects invalid combinations of values. The schema checks single values. */}}
 {{- define "belay.validate" -}}
 {{- include "belay.validateSecrets" . -}}
+{{- if and (eq .Values.scope "namespace") (include "belay.listsNamespaces" .) -}}
+{{- fail "writeNamespaces needs scope=cluster: with scope=namespace, Belay changes only its own namespace, so remove the list" -}}
+{{- end -}}
 {{- range .Values.registry.pullSecretNamespaces -}}
 {{- if not (include "belay.readPullSecrets" $) -}}
 {{- fail "registry.pullSecretNamespaces has no effect while registry.readPullSecrets is false: set that to true, or empty the list" -}}

@@ -48,32 +48,8 @@ subjects:
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}
 {{- if and (eq .Values.scope "cluster") (include "belay.readPullSecrets" .) }}
----
-# This role applies only in the namespaces that have a RoleBinding to it.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ include "belay.clusterWideName" . }}:pull-secrets
-  labels:
-    {{- include "belay.labels" . | nindent 4 }}
-rules:
-{{ include "belay.pullSecretRules" . }}
-{{- range .Values.registry.pullSecretNamespaces }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ include "belay.clusterWideName" $ }}:pull-secrets
-  namespace: {{ . | quote }}
-  labels:
-    {{- include "belay.labels" $ | nindent 4 }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ include "belay.clusterWideName" $ }}:pull-secrets
-subjects:
-- kind: ServiceAccount
-  name: {{ include "belay.serviceAccountName" $ | quote }}
-  namespace: {{ $.Release.Namespace | quote }}
+{{ include "belay.roleInNamespaces" (dict "root" . "suffix" "pull-secrets" "rules" "belay.pullSecretRules" "namespaces" .Values.registry.pullSecretNamespaces) }}
 {{- end }}
+{{- if include "belay.listsNamespaces" . }}
+{{ include "belay.roleInNamespaces" (dict "root" . "suffix" "write" "rules" "belay.writeRules" "namespaces" .Values.writeNamespaces) }}
 {{- end }}

@@ -68,6 +68,9 @@ spec:
         - {{ printf "--annotation-prefix=%s" .Values.annotationPrefix | quote }}
         - {{ printf "--field-manager=%s" .Values.fieldManager | quote }}
         - {{ printf "--lease-name=%s" (include "belay.fullname" .) | quote }}
+        {{- if include "belay.listsNamespaces" . }}
+        - {{ printf "--write-namespaces=%s" (join "," .Values.writeNamespaces) | quote }}
+        {{- end }}
         {{- if ne (include "belay.kinds" .) "Deployment" }}
         - --kinds={{ include "belay.kinds" . }}
         {{- end }}

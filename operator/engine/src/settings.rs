@@ -45,6 +45,9 @@ pub struct Settings {
     /// Whether the last lines of a failed version's log are kept.
     #[serde(default)]
     pub failure_logs: bool,
+    /// The only namespaces whose workloads may be changed. `None` stands for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_namespaces: Option<BTreeSet<String>>,
     /// If Helm reverts a Release within this time after it became healthy, that counts as a
     /// rollback.
     pub revert_window: Duration,
@@ -52,6 +55,23 @@ pub struct Settings {
     pub max_concurrent_rollouts: u32,
     #[serde(rename = "windows")]
     pub timings: Timings,
+}
+
+impl Settings {
+    /// Whether the operator may change more than its own records in this namespace.
+    pub fn may_write(&self, namespace: &str) -> bool {
+        self.write_namespaces.as_ref().is_none_or(|listed| listed.contains(namespace))
+    }
+
+    /// Says why the operator may not, and what to do about it.
+    pub(crate) fn why_read_only(&self, namespace: &str) -> Option<String> {
+        if self.may_write(namespace) {
+            return None;
+        }
+        Some(format!(
+            "Belay changes nothing here until you add {namespace} to writeNamespaces in Belay's values"
+        ))
+    }
 }
 
 fn only_deployments() -> BTreeSet<WorkloadKind> {
@@ -134,6 +154,7 @@ impl Default for Settings {
             kinds: only_deployments(),
             delete_stuck_pods: false,
             failure_logs: false,
+            write_namespaces: None,
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
             timings: Timings::default(),

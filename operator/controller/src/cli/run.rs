@@ -1,6 +1,7 @@
 //! The options of `belay-operator run`.
 
 use std::{
+    collections::BTreeSet,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     path::PathBuf,
 };
@@ -22,6 +23,11 @@ pub struct Run {
     /// only the workloads in this namespace
     #[arg(long, value_name = "NS", value_parser = values::namespace, env = "BELAY_NAMESPACE")]
     pub namespace: String,
+
+    /// The only namespaces in which Belay changes workloads, separated by commas. Elsewhere it
+    /// shows what it would deploy. An empty value means nowhere
+    #[arg(long, value_name = "NS,NS", value_parser = values::namespaces, env = "BELAY_WRITE_NAMESPACES")]
+    pub write_namespaces: Option<BTreeSet<String>>,
 
     /// The prefix of Belay's annotations
     #[arg(long, value_name = "PREFIX", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]

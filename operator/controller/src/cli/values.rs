@@ -1,5 +1,7 @@
 //! Parsers for the values of single options.
 
+use std::collections::BTreeSet;
+
 use belay_adapters::registry::Image;
 use belay_api::{
     Duration, limits,
@@ -50,6 +52,10 @@ pub(super) fn workload_kind(text: &str) -> Parsed<WorkloadKind> {
         Ok(kind) if WorkloadKind::FOLLOWABLE.contains(&kind) => Ok(kind),
         _ => Err(InvalidValue::new("expected Deployment, StatefulSet or CronJob")),
     }
+}
+
+pub(super) fn namespaces(text: &str) -> Parsed<BTreeSet<String>> {
+    text.split_terminator(',').map(namespace).collect()
 }
 
 pub(super) fn namespace(text: &str) -> Parsed<String> {

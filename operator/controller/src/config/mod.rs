@@ -111,6 +111,7 @@ fn engine_settings(run: &Run) -> Settings {
         kinds: run.kinds.iter().copied().collect(),
         delete_stuck_pods: run.delete_stuck_pods,
         failure_logs: run.failure_logs,
+        write_namespaces: run.write_namespaces.clone(),
         revert_window: run.revert_window,
         max_concurrent_rollouts: run.max_concurrent_rollouts,
         ..Settings::default()

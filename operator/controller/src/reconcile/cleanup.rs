@@ -34,6 +34,7 @@ impl Operator {
     /// needed.
     pub(super) fn cleanup_step(
         &self,
+        key: &Key,
         snapshot: &Snapshot,
         prefetched: &Prefetched,
     ) -> Option<Step> {
@@ -58,7 +59,7 @@ impl Operator {
 
         // A claim marks a pause of a ScaledObject as Belay's. While there is a workload, its plan
         // renews or ends the pauses.
-        if snapshot.workload.is_some() {
+        if snapshot.workload.is_some() || !self.settings.may_write(key.namespace()) {
             return None;
         }
         snapshot
@@ -75,7 +76,14 @@ impl Operator {
         let releases: Vec<_> = releases.iter().map(AsRef::as_ref).collect();
 
         let record = target_record(release_target, &self.settings.prefix);
-        unfollow(&record, &live.facts, &releases, &self.settings, self.clock.now())
+        unfollow(
+            &live.id.namespace,
+            &record,
+            &live.facts,
+            &releases,
+            &self.settings,
+            self.clock.now(),
+        )
     }
 
     /// Whether this operator kept the ReleaseTarget for a kind that it no longer follows. Its

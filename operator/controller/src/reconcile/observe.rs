@@ -222,6 +222,8 @@ impl Operator {
 
     fn observe_neighbours(&self, snapshot: &mut Snapshot, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = take(&mut snapshot.rolling_elsewhere);
+        // A rollout whose namespace has left the list gets no verdict, and so would never end.
+        rolling.retain(|other| self.settings.may_write(&other.namespace));
         // Only a limited number of rollouts may run at once. A rollout that was just decided does
         // not show in a Release yet, but it already takes one of those slots.
         for other in self.slots.starting_targets() {

@@ -60,7 +60,7 @@ impl Operator {
 
         // A reconcile makes at most one write, so a cleanup replaces the plan's own idle step. That
         // step can wait for a later reconcile.
-        if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
+        if let Some(step) = self.cleanup_step(key, &snapshot, prefetched) {
             plan.idle_step = Some(step);
         }
 

@@ -45,7 +45,9 @@ pub(super) fn admit<'a>(
 
     let admission = Admission { observed, workload, record: record.as_ref(), settings, now };
     let target = Target::new(observed, settings, now);
-    if let Some(plan) = admission.correct_settings(target.as_ref().ok()) {
+    if settings.may_write(&observed.namespace)
+        && let Some(plan) = admission.correct_settings(target.as_ref().ok())
+    {
         return Break(plan);
     }
 
@@ -151,7 +153,14 @@ impl Admission<'_> {
     fn unfollow(&self) -> Option<Step> {
         let observed_releases = self.observed.releases.value()?;
         let releases: Vec<&Release> = observed_releases.iter().map(AsRef::as_ref).collect();
-        unfollow(self.record?, self.workload, &releases, self.settings, self.now)
+        unfollow(
+            &self.observed.namespace,
+            self.record?,
+            self.workload,
+            &releases,
+            self.settings,
+            self.now,
+        )
     }
 
     fn report_unknown(&self, why: &str) -> Plan {
@@ -180,8 +189,10 @@ impl Admission<'_> {
 
         // The later stages do not run for invalid annotations, so a pause must be dropped here.
         match pause::drop_any(observed, stored, settings, now) {
-            Some(step) => Plan { step: Some(step), ..Plan::default() },
-            None => report::invalid_config(problems.into(), workload, settings, stored, now),
+            Some(step) if settings.may_write(&observed.namespace) => {
+                Plan { step: Some(step), ..Plan::default() }
+            }
+            _ => report::invalid_config(problems.into(), workload, settings, stored, now),
         }
     }
 }
@@ -281,6 +292,7 @@ pub(super) fn describe_shared_scaled_object(target: &Target<'_>) -> Option<Strin
 ///
 /// `releases` are those of the ReleaseTarget.
 pub fn unfollow(
+    namespace: &str,
     record: &TargetRecord,
     workload: &WorkloadFacts,
     releases: &[&Release],
@@ -289,6 +301,11 @@ pub fn unfollow(
 ) -> Option<Step> {
     if !belongs_to(record, workload) {
         return None;
+    }
+
+    let delete = Step::DeleteTarget { uid: record.uid.clone() };
+    if !settings.may_write(namespace) {
+        return Some(delete);
     }
 
     let saved_settings = SavedSettings::new(workload, releases.to_vec(), settings, now);
@@ -302,7 +319,7 @@ pub fn unfollow(
     {
         return Some(Step::annotate(workload, settings, &[(key, Some(COPIES_LOST.to_owned()))]));
     }
-    Some(Step::DeleteTarget { uid: record.uid.clone() })
+    Some(delete)
 }
 
 /// Removes the annotation `copies` that [`unfollow`] has set, once the workload has settings of its

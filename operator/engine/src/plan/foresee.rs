@@ -54,7 +54,7 @@ impl RollbackForecast {
 /// Predicts a Rollback to the Release `named`, or else to the latest one that was healthy.
 ///
 /// # Errors
-/// A fact is unknown, or Belay does not follow the workload.
+/// A fact is unknown, or Belay does not follow or may not change the workload.
 pub fn foresee_rollback<'a>(
     observed: &'a Observed,
     settings: &'a Settings,
@@ -63,6 +63,9 @@ pub fn foresee_rollback<'a>(
     force: bool,
 ) -> Result<RollbackForecast, NoTarget<'a>> {
     let target = Target::new(observed, settings, now)?;
+    if let Some(why) = target.why_read_only() {
+        return Err(NoTarget::Invalid(why));
+    }
 
     let Some(from) = target.active_or_last() else {
         return Ok(RollbackForecast::rejected(None, Rejection::NoReleaseToGoTo));
@@ -164,7 +167,8 @@ pub fn foresee_helm_deploy(
         Err(why) => return HelmForecast::Unjudged(why.to_string()),
     };
     if target.settings.mode == Mode::Observe {
-        return HelmForecast::Unjudged("its mode is `observe`".to_owned());
+        let why = target.why_read_only().unwrap_or_else(|| "its mode is `observe`".to_owned());
+        return HelmForecast::Unjudged(why);
     }
 
     match deploy::members_that_block(&target, typed) {

@@ -25,6 +25,7 @@ mod output;
 mod pause;
 mod pipeline;
 mod prepare;
+mod read_only;
 mod record;
 mod report;
 mod retention;
@@ -91,6 +92,9 @@ fn plan_target(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan
     // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
+    if let Some(why) = target.why_read_only() {
+        return read_only::plan(&target, &why);
+    }
 
     let mut findings = Findings::default();
     let (rollout, outcome) = run_stages(&target, &mut findings);

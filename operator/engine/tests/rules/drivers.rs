@@ -13,7 +13,7 @@ use serde_json::{Value, from_value, json};
 use crate::case::{Case, DAY, at, name_of};
 
 /// A Rollback from `b` to `1234567` that the operator has not seen yet.
-fn asked(driver: Driver, options: Value) -> Case {
+pub(crate) fn asked(driver: Driver, options: Value) -> Case {
     let mut case = Case::pipeline(&["1234567", "b"]);
     let spec = case.request_rollback("back", "", User);
     spec.driver = driver;

@@ -40,6 +40,7 @@ mod pause;
 mod pipeline;
 mod pods;
 mod policy;
+mod read_only;
 mod real_registries;
 mod registry;
 mod replay;

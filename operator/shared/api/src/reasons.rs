@@ -441,7 +441,8 @@ named_values! {
     /// Further reasons of a ReleaseTarget's `Ready`.
     #[non_exhaustive]
     pub enum PassiveReason {
-        /// Unknown: `mode` is `observe`, so Belay neither changes nor judges the workload.
+        /// Unknown: `mode` is `observe`, or the namespace is not in `writeNamespaces`, so Belay
+        /// neither changes nor judges the workload.
         Observed = "Observed" => [Why],
     }
 }

@@ -152,6 +152,11 @@ pub fn note_message(status: &TargetStatus, note: Note) -> Option<&str> {
     Some(&find(&status.conditions, note.as_str())?.message)
 }
 
+/// Returns what the operator says if the target's namespace is not in its `writeNamespaces`.
+pub fn why_read_only(status: &TargetStatus) -> Option<&str> {
+    note_message(status, Note::NamespaceNotListed)
+}
+
 /// Helm or a person restored an older image. It still runs, and the newer release is blocked.
 #[derive(Debug, Clone)]
 pub struct Reverted {

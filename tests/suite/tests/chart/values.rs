@@ -159,6 +159,7 @@ async fn an_unusual_value_is_accepted(#[case] pointer: &str, #[case] value: Valu
 #[case::open_proxy(json!({ "proxy": { "url": "http://proxy" } }), "needs registry.allow")]
 #[case::proxy_password(json!({ "proxy": { "url": "http://a:b@proxy" } }), "credentialsSecret")]
 #[case::webhook_of_two(json!({ "replicas": 2, "webhook": { "secretName": "a" } }), "replicas=1")]
+#[case::listed(json!({ "scope": "namespace", "writeNamespaces": [] }), "needs scope=cluster")]
 #[case::from_itself(
     json!({ "migrateFrom": { "fieldManager": "belay-operator" } }),
     "migrateFrom.fieldManager=belay-operator is the operator's own"

@@ -9,6 +9,7 @@ use belay_suite::{
     helms::Major,
 };
 use belay_testkit::{
+    argo,
     cluster::{Options, PrivateCluster, pki::Authority},
     keda::Keda,
 };
@@ -84,6 +85,15 @@ async fn needs_keda_the_first_advice_ends_an_outage_from_bad_values() -> Result<
     let private = PrivateCluster::start(Options::default()).await?;
     let _keda = Keda::start(private.cluster).await?;
     play(&Bed::installed_in(private.cluster, &[]).await?, "outage", Major::Four).await
+}
+
+#[tokio::test]
+async fn needs_keda_the_operator_changes_only_the_listed_namespaces() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let _keda = Keda::start(private.cluster).await?;
+    argo::serve(private.cluster, &["AnalysisRun", "AnalysisTemplate", "ClusterAnalysisTemplate"])
+        .await?;
+    play(&Bed::empty(private.cluster).await?, "namespaces", Major::Four).await
 }
 
 #[tokio::test]

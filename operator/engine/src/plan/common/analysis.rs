@@ -90,7 +90,7 @@ impl History<'_> {
                     ANALYSIS_STARTED,
                     ConditionStatus::False,
                     AnalysisStartedReason::Unavailable,
-                    why,
+                    &why,
                 );
                 if facts.is_not_installed {
                     self.mark_analysis_missing(status);
@@ -179,17 +179,17 @@ impl History<'_> {
     }
 
     /// Why analysis cannot start now, if it cannot.
-    fn why_unavailable<'f>(
-        &self,
-        facts: &'f AnalysisFacts,
-        findings: &mut Findings,
-    ) -> Option<&'f str> {
+    fn why_unavailable(&self, facts: &AnalysisFacts, findings: &mut Findings) -> Option<String> {
+        if let Some(why) = self.settings.why_read_only(self.namespace) {
+            return Some(why);
+        }
+
         let (why, retry) = facts.unavailable.as_ref()?;
         // Once the retry is due, the caller goes on and asks for the templates again.
         if findings.is_due_or_wake(*retry, self.now) {
             return None;
         }
-        Some(why)
+        Some(why.clone())
     }
 
     /// The checks of a Release. Returns `None` and starts a lookup until the templates have been

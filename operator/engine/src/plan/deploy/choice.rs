@@ -166,6 +166,10 @@ fn describe_count(
 }
 
 fn why_nothing_deploys(target: &Target<'_>) -> Option<String> {
+    if let Some(why) = target.why_read_only() {
+        return Some(why);
+    }
+
     let peers = target.peers.iter().map(|peer| (peer.name, peer.settings));
     for (name, settings) in
         [(target.settings.target.as_str(), Some(&*target.settings))].into_iter().chain(peers)

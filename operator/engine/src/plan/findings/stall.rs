@@ -10,6 +10,7 @@ pub(crate) enum Stall {
     // Nothing was planned.
     InvalidConfig,
     ScaledObjectShared,
+    LeftUnfinished,
     // The workload cannot roll.
     UnsupportedStrategy,
     StuckPod,
@@ -87,7 +88,7 @@ impl Stall {
             Self::SourceUnavailable => StalledReason::SourceUnavailable,
             Self::CannotCompare => StalledReason::CannotCompare,
             Self::BreakerOpen => StalledReason::BreakerOpen,
-            Self::NotAllowed => StalledReason::NotAllowed,
+            Self::NotAllowed | Self::LeftUnfinished => StalledReason::NotAllowed,
         }
     }
 }

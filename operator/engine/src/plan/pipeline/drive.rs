@@ -82,6 +82,9 @@ impl Pipeline<'_> {
         let chart_value = match rollback.spec.driver {
             Driver::Github if self.facts.drivers.github_repos.is_none() => "allowDeployments",
             Driver::Argocd if !self.facts.drivers.has_argocd => "argocd.url",
+            Driver::Github | Driver::Argocd => {
+                return self.history.settings.why_read_only(self.history.namespace);
+            }
             _ => return None,
         };
         Some(format!("the chart's {chart_value} is not set"))

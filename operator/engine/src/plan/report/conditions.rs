@@ -68,7 +68,8 @@ pub(super) struct TargetHealth {
     ready: ReadyCondition,
     held: Option<HeldCondition>,
     has_outage: bool,
-    is_in_observe_mode: bool,
+    /// Why Belay only observes the workload, if it does.
+    why_observed: Option<String>,
 }
 
 impl TargetHealth {
@@ -76,7 +77,7 @@ impl TargetHealth {
     pub(super) fn unknown(stored: Option<&TargetStatus>) -> Self {
         let ready = ReadyCondition::new(Unknown, TargetReadyReason::Unknown, "");
         let has_outage = stored.is_some_and(reports_outage);
-        Self { ready, held: None, has_outage, is_in_observe_mode: false }
+        Self { ready, held: None, has_outage, why_observed: None }
     }
 }
 
@@ -106,9 +107,11 @@ pub(super) fn build(
 
     let mut summary = condition(ready.reason, ready.status, &ready.message, now);
     // Belay judges nothing in this mode, so the progress would never end.
-    if health.is_in_observe_mode && ready.reason == TargetReadyReason::Progressing {
+    if let Some(why) = health.why_observed
+        && ready.reason == TargetReadyReason::Progressing
+    {
         summary.reason = PassiveReason::Observed.to_string();
-        "Belay does not change the workload".clone_into(&mut summary.message);
+        summary.message = why;
     }
     let progressing = match &conclusions.progress {
         Some((progress, message)) => condition(progress.reason(), True, message, now),
@@ -205,18 +208,18 @@ pub(super) fn assess_health(
             "its pods are not available yet",
         )
     } else if !outcome.is_write()
+        && target.why_read_only().is_none()
         && let Some(ready) = settled_readiness(target, rollout)
     {
         ready
     } else {
         ReadyCondition::new(Unknown, TargetReadyReason::Progressing, "")
     };
-    TargetHealth {
-        ready,
-        held,
-        has_outage: rollout.has_outage,
-        is_in_observe_mode: target.settings.mode == Mode::Observe,
-    }
+
+    let why_observed = (target.settings.mode == Mode::Observe).then(|| {
+        target.why_read_only().unwrap_or_else(|| "Belay does not change the workload".to_owned())
+    });
+    TargetHealth { ready, held, has_outage: rollout.has_outage, why_observed }
 }
 
 /// `Ready` of a target with nothing under way.

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use belay_api::{
     Duration, Release, TargetName,
-    annotations::{AnnotationKey, PauseMode},
+    annotations::{AnnotationKey, Mode, PauseMode},
     target::{CandidateStatus, Note, TargetStatus, Wanted},
 };
 use jiff::Timestamp;
@@ -101,7 +101,7 @@ pub(super) struct Target<'a> {
 pub enum NoTarget<'a> {
     #[error("Belay does not follow the workload")]
     NotFollowed,
-    /// The problems with the workload's annotations.
+    /// The problems with the workload's settings, or with the operator's.
     #[error("{0}")]
     Invalid(String),
     /// Why a fact could not be read.
@@ -139,6 +139,9 @@ impl<'a> Target<'a> {
         let neighbours = observed.neighbours.get().map_err(NoTarget::Unknown)?;
         // A freeze is set on the namespace, so the workload's annotations do not show it.
         settings.is_frozen = neighbours.is_frozen;
+        if !operator.may_write(&observed.namespace) {
+            settings.mode = Mode::Observe;
+        }
 
         let stored_status = release_target.as_ref().map(|release_target| &release_target.status);
         let blocks = releases
@@ -193,6 +196,11 @@ impl<'a> Target<'a> {
 
     pub(super) fn releases(&self) -> impl Iterator<Item = &'a Release> {
         self.history.releases.iter().copied()
+    }
+
+    /// Why the operator only observes the target's whole namespace, if it does.
+    pub(super) fn why_read_only(&self) -> Option<String> {
+        self.operator.why_read_only(&self.observed.namespace)
     }
 
     /// The target's Release of a version, if it has one.

@@ -77,7 +77,7 @@ fn come_back_lower(case: &mut Case) {
 }
 
 /// Two replicas of 1.0.0, and a paused rollout of 1.1.0 that hangs.
-fn rolling() -> Case {
+pub(crate) fn rolling() -> Case {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");

@@ -105,8 +105,8 @@ table! {
             Advice("stop one of the two"),
             Advice("set the `adopt` annotation that the message shows")
         ],
-        /// The operator's allow-lists do not permit the repository, registry or host, or the
-        /// repository does not exist.
+        /// The operator's allow-lists do not permit the repository, registry, host or namespace,
+        /// or the repository does not exist.
         NotAllowed = "NotAllowed", Policy => [
             Advice("check the name, and the chart's allowRepos, registry.allow and allowHosts")
         ],
@@ -295,6 +295,8 @@ named_values! {
         PullSecretMissing = "PullSecretMissing" => [Why],
         /// The operator is not allowed to read the pull secrets of the workload's pods.
         PullSecretsForbidden = "PullSecretsForbidden" => [Why],
+        /// The namespace is not in `writeNamespaces`, so Belay only shows what it would deploy.
+        NamespaceNotListed = "NamespaceNotListed" => [Why],
     }
 }
 

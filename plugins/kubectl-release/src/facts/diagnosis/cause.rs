@@ -19,7 +19,7 @@ use belay_engine::{
 use super::evidence::Evidence;
 use crate::facts::{
     age,
-    obstacle::{TroubledPod, has_rollout_problem, note_message, selected_candidate},
+    obstacle::{TroubledPod, has_rollout_problem, note_message, selected_candidate, why_read_only},
     summary::find_true,
 };
 
@@ -124,6 +124,7 @@ impl Cause {
 pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
     let cause = from_stall(evidence)
         .or_else(|| from_state(evidence))
+        .or_else(|| why_read_only(evidence.status).map(observing))
         .or_else(|| from_progress(evidence))
         .or_else(|| from_hold(evidence))
         .or_else(|| from_rollback(evidence))
@@ -277,10 +278,13 @@ fn from_observe_mode(evidence: &Evidence<'_>) -> Option<Cause> {
     if !evidence.live?.is_in_observe_mode(evidence.prefix) {
         return None;
     }
+    Some(observing("Belay does not change the workload"))
+}
 
+fn observing(message: &str) -> Cause {
     let reason = Mode::Observe.as_str();
     let cause = Cause::new(CauseOrigin::Observing, Severity::Waiting, UpdateStep::Release, reason);
-    Some(cause.with_message("Belay does not change the workload"))
+    cause.with_message(message)
 }
 
 /// Says what the operator waits for and how much longer, if that time is still to come.

@@ -64,7 +64,8 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
         return None;
     }
 
-    let is_shown_elsewhere = note.is_some_and(|note| SHOWN_ELSEWHERE.contains(&note));
+    let is_shown_elsewhere = note.is_some_and(|note| SHOWN_ELSEWHERE.contains(&note))
+        || (note == Some(Note::NamespaceNotListed) && evidence.state.is_in_observe_mode());
     // If the message of `Ready` ends with this note, the user sees it there already.
     let is_the_cause =
         !condition.message.is_empty() && evidence.state.message.ends_with(&condition.message);

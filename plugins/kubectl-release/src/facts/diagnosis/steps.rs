@@ -21,7 +21,8 @@ use crate::{
     facts::{
         helm::{HelmRelease, review},
         history::previous_release,
-        setup::SetupProblem,
+        obstacle::why_read_only,
+        setup::{SetupProblem, operator_of},
     },
     read::lease::list_operator_pods,
 };
@@ -113,6 +114,11 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
         }
         CauseOrigin::Candidate { gate: Some(gate), tag } if is_block(*gate) => {
             adviser.steps_after_block(release_of(adviser, tag))
+        }
+        CauseOrigin::Observing if why_read_only(evidence.status).is_some() => {
+            let Some(operator) = operator_of(evidence.snapshot) else { return Vec::new() };
+            let value = operator.write_namespaces_with(&evidence.snapshot.namespace);
+            Vec::from_iter(value.map(|value| operator.command_to_set(value)))
         }
         CauseOrigin::Observing => {
             command_to_end_observing(evidence).map(Suggestion::Kubectl).into_iter().collect()

@@ -83,6 +83,6 @@ impl<'a> Members<'a> {
             neighbours.failed_elsewhere = failed.map(|candidate| candidate.tag.clone()).collect();
             neighbours.is_frozen = self.is_frozen;
         }
-        Ok((observed, engine_input::assumed_settings(&live, self.prefix)))
+        Ok((observed, engine_input::assumed_settings(member, &live, self.prefix)))
     }
 }

@@ -1,7 +1,7 @@
 //! Converts a snapshot into the input of the operator's rules. What the plugin has not read, such
 //! as the source and the pods, is unknown there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{
@@ -16,17 +16,26 @@ use jiff::Timestamp;
 
 use super::preview::RollbackPreviewError;
 use crate::{
-    facts::live::{LiveWorkload, parse_workload},
+    facts::{
+        live::{LiveWorkload, parse_workload},
+        obstacle::why_read_only,
+    },
     read::{Fact, Snapshot, UnknownReason},
 };
 
 /// Returns the settings that the workload's operator is assumed to have.
-pub(super) fn assumed_settings(live: &LiveWorkload, prefix: &AnnotationPrefix) -> Settings {
+pub(super) fn assumed_settings(
+    snapshot: &Snapshot,
+    live: &LiveWorkload,
+    prefix: &AnnotationPrefix,
+) -> Settings {
+    let is_listed = snapshot.status().and_then(why_read_only).is_none();
     Settings {
         prefix: prefix.clone(),
         field_manager: live.operator_manager.clone(),
         // Count `image-check: skip` as valid. Only the operator knows whether it permits that.
         image_check_skip: true,
+        write_namespaces: if is_listed { None } else { Some(BTreeSet::new()) },
         ..Settings::default()
     }
 }

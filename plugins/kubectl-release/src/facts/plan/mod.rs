@@ -88,7 +88,7 @@ fn plan_member(
     request: &RollbackRequest<'_>,
     now: Timestamp,
 ) -> Result<RollbackPreview, RollbackPreviewError> {
-    let settings = engine_input::assumed_settings(live, prefix);
+    let settings = engine_input::assumed_settings(snapshot, live, prefix);
     let observed = engine_input::to_observed(snapshot, members, prefix, now)?;
     let Route { preview, from, to } = choose_route(snapshot, request.to, |release| {
         foresee_rollback(&observed, &settings, now, release, request.force)
@@ -120,7 +120,7 @@ pub fn gate_after_approval(
 ) -> Option<ClosedGate> {
     let instance = member.status()?.instance.clone()?;
     let live = LiveWorkload::from_object(member.workload()?, prefix);
-    let settings = Settings { instance, ..engine_input::assumed_settings(&live, prefix) };
+    let settings = Settings { instance, ..engine_input::assumed_settings(member, &live, prefix) };
 
     let mut observed = engine_input::to_observed(member, members, prefix, now).ok()?;
     observed.rollbacks = EngineFact::known(member.rollbacks.values().cloned().collect(), now);

@@ -92,7 +92,25 @@ impl<'d> OperatorDeployment<'d> {
 
     /// Returns the command that turns a value of the chart on.
     pub(super) fn command_to_enable(self, value: &str) -> Suggestion {
-        Suggestion::Helm(format!("helm {}", self.upgrade_with(&[format!("{value}=true")])))
+        self.command_to_set(format!("{value}=true"))
+    }
+
+    /// Returns the command that sets one `KEY=VALUE` of the chart.
+    pub fn command_to_set(self, value: String) -> Suggestion {
+        Suggestion::Helm(format!("helm {}", self.upgrade_with(&[value])))
+    }
+
+    /// Returns `writeNamespaces={…}` with this namespace added, if there is a list that lacks it.
+    pub fn write_namespaces_with(self, namespace: &str) -> Option<String> {
+        // An empty list has one empty value.
+        let mut listed = self.option_values("write-namespaces");
+        if listed.is_empty() || listed.contains(&namespace) {
+            return None;
+        }
+
+        listed.retain(|name| !name.is_empty());
+        listed.push(namespace);
+        Some(format!("writeNamespaces={{{}}}", listed.join(",")))
     }
 
     /// Returns Helm's arguments for an upgrade that keeps the values, except for these `KEY=VALUE`.

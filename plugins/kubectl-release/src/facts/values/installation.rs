@@ -21,6 +21,7 @@ use crate::{
     facts::{
         helm::{DeclaredImage, HelmRelease, Record},
         live::{LiveWorkload, shorten_image},
+        obstacle::why_read_only,
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -142,7 +143,9 @@ impl Installation {
             return Err(unknown("its workload does not exist"));
         };
 
-        if TargetSummary::from_status(Some(status)).is_in_observe_mode() {
+        let was_listed =
+            why_read_only(status).is_some() && snapshot.releases.values().next().is_some();
+        if TargetSummary::from_status(Some(status)).is_in_observe_mode() && !was_listed {
             self.left_out.push(format!("{target} is left out, because Belay only observes it"));
             return Ok(());
         }

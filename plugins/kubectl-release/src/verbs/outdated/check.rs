@@ -11,7 +11,7 @@ use crate::{
     Console, Error, Exit,
     connect::Cluster,
     facts::{
-        obstacle::note_message,
+        obstacle::{note_message, why_read_only},
         outdated::{ImageUse, Support},
         summary::TargetSummary,
     },
@@ -109,6 +109,8 @@ fn judge(snapshot: &Snapshot, is_manual: bool) -> Verdict {
 
     if snapshot.outage().is_some() {
         Verdict::NotYet("no operator runs".to_owned())
+    } else if let Some(why) = why_read_only(status) {
+        Verdict::NotYet(why.to_owned())
     } else if summary.is_in_observe_mode() {
         Verdict::NotYet("the operator still reports the mode observe".to_owned())
     } else if summary.stalled.is_some() {

@@ -43,15 +43,6 @@ struct Changes {
 }
 
 impl OperatorSteps<'_> {
-    /// Whether the workload needs more than an operator with the chart's default values.
-    pub(super) fn are_needed(&self) -> bool {
-        let RegistryNeeds { hosts, authority, needs_login, .. } = self.needs;
-        !hosts.is_empty()
-            || authority.is_some()
-            || *needs_login
-            || self.used.kind != WorkloadKind::Deployment
-    }
-
     /// `access` is `None` if the operator's settings are unknown.
     pub(super) fn build(&self, access: Option<&OperatorAccess>) -> Vec<Step> {
         let operator = access.map(|access| OperatorDeployment(&access.deployment));
@@ -82,6 +73,7 @@ impl OperatorSteps<'_> {
         let operator = OperatorDeployment(&access.deployment);
         let mut changes = Changes::default();
         changes.values.extend(self.kinds(operator));
+        changes.values.extend(operator.write_namespaces_with(&self.used.namespace));
         if !self.is_mirrored(operator) {
             changes.values.extend(self.allowed_hosts(operator));
             self.add_authority(access, &mut changes);

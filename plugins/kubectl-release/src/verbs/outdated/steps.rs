@@ -43,6 +43,8 @@ pub(super) struct Steps<'a> {
     cluster: &'a Cluster,
     /// The steps that change the operator's settings.
     for_operator: Vec<Step>,
+    /// Whether those settings could be read.
+    is_operator_known: bool,
     /// Whether the registry has shown all that the operator needs.
     are_needs_known: bool,
     /// The values with which Helm keeps the running versions, if their keys are known.
@@ -75,6 +77,7 @@ impl<'a> Steps<'a> {
             prefix,
             cluster,
             for_operator,
+            is_operator_known: false,
             are_needs_known: false,
             running_tags: None,
         }
@@ -90,10 +93,9 @@ impl<'a> Steps<'a> {
         self.are_needs_known = needs.is_complete;
 
         let steps = OperatorSteps { used, needs, flags: &cluster.flags };
-        if steps.are_needed() {
-            let access = cluster.read_operator_access(&used.namespace, prefix, needs).await;
-            self.for_operator = steps.build(access.as_ref());
-        }
+        let access = cluster.read_operator_access(&used.namespace, prefix, needs).await;
+        self.for_operator = steps.build(access.as_ref());
+        self.is_operator_known = access.is_some();
 
         if let Some(release) = &used.setup.helm_release
             && let Ok((record, chart)) = cluster.read_chart(release).await
@@ -155,6 +157,11 @@ impl<'a> Steps<'a> {
         let workload = self.used.workload();
         let mut sentences =
             vec![format!("These steps let Belay update {workload}. They need its operator.")];
+        if !self.is_operator_known {
+            let namespace = &self.used.namespace;
+            sentences
+                .push(format!("If Belay's values have writeNamespaces, add {namespace} to it."));
+        }
         if !self.are_needs_known {
             sentences.push(
                 "The registry could not be asked, so they lack whatever the operator needs to \

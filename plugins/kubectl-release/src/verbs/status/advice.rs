@@ -10,7 +10,7 @@ use crate::{
     facts::{
         age,
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
-        obstacle::{next_try, outside_range, versions_at_gates},
+        obstacle::{next_try, outside_range, versions_at_gates, why_read_only},
         short_tag::describe_missed_patches,
     },
     print::{Line, Paint},
@@ -83,6 +83,7 @@ impl TargetView<'_> {
     /// shows it.
     fn cause_label(&self, cause: &Cause) -> Option<&'static str> {
         match cause.origin {
+            CauseOrigin::Observing if why_read_only(&self.status).is_some() => Some("Cause"),
             CauseOrigin::Candidate { .. } | CauseOrigin::Selection | CauseOrigin::Observing => None,
             CauseOrigin::Progress if self.summary.migrating().is_some() => Some("Migration"),
             // The table of pods shows how a rollout goes.

@@ -21,7 +21,7 @@ use crate::{
     facts::{
         helm::{DeclaredImage, RELEASE_NAME},
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
-        obstacle::{StuckRelease, note_message},
+        obstacle::{StuckRelease, note_message, why_read_only},
         summary::TargetSummary,
     },
     print::{Icon, Line, Paint, Table, table::Shrink},
@@ -132,6 +132,10 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
             ..Placeholders::default()
         };
         let command = |step: Suggestion| names.show(&step).unwrap_or_default();
+
+        if let Some(why) = listed.status().and_then(why_read_only) {
+            notes.push(format!("{heading} {why}"));
+        }
 
         let in_table = waiting_version(listed, &summary, options).filter(|_| shows_wanted);
         for version in newer_versions(listed, options) {

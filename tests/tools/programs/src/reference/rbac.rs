@@ -198,6 +198,9 @@ pub(super) fn page() -> Result<String> {
          `belay-operator[-SUFFIX]`. The tables show the kind and the suffix.\n\n\
          ## The operator\n\n{}\n\
          - Roles without a suffix are bound to the ServiceAccount `belay-operator`.\n\
+         - With `writeNamespaces`, the ClusterRole `write` takes over the rights to patch workloads \
+         and ScaledObjects, to write Jobs and AnalysisRuns, to delete pods and to read logs. It is \
+         bound only in the listed namespaces.\n\
          - The chart grants access to `secrets` and `serviceaccounts` only with \
          `registry.readPullSecrets`. It binds the role `pull-secrets` \
          only in [the namespaces that you list](../guide/access.md#pull-secrets).\n\

@@ -1,0 +1,96 @@
+//! Plans for a target whose namespace is not in `writeNamespaces`.
+//!
+//! It is treated as in the mode `observe`, but Belay writes only its own records. So it cannot even
+//! end what it began while the namespace was listed, and tells a person how to do that.
+
+use belay_api::{annotations::AnnotationKey, reasons::Rejection, target::Note};
+
+use super::{
+    Plan, StageOutcome,
+    common::rollback_status::RollbackEnd,
+    decide,
+    findings::{Findings, Stall},
+    pause, report,
+    rollout::Rollout,
+    target_view::Target,
+};
+use crate::{
+    history::{has_started, is_healthy, is_system, is_written_by_other, open_activation, tag},
+    message::Message,
+    observed::PauseKind,
+};
+
+/// `why` names the value and the entry that it lacks.
+pub(super) fn plan(target: &Target<'_>, why: &str) -> Plan {
+    let mut findings = Findings::default();
+    decide::preview(target, &mut findings);
+    findings.note(Note::NamespaceNotListed, Message { advice: how_to_leave(target), ..why.into() });
+    if let Some(message) = describe_leftovers(target, why) {
+        findings.stall(Stall::LeftUnfinished, message);
+    }
+
+    // Otherwise a person's Rollback would start whenever somebody lists the namespace.
+    let mut pending = target.history.pending_rollbacks();
+    let outcome = match pending.find(|rollback| !has_started(rollback) && !is_system(rollback)) {
+        Some(rollback) => {
+            let end = RollbackEnd::rejected(Rejection::NotAllowed).with_detail(why);
+            StageOutcome::Write(target.history.end_rollback(rollback, &end, &mut findings))
+        }
+        None => StageOutcome::Idle,
+    };
+    report::report(target, &Rollout::default(), outcome, findings)
+}
+
+/// Advises handing the image back to Helm, if Belay has updated it.
+fn how_to_leave(target: &Target<'_>) -> Option<String> {
+    target.release_annotation()?;
+    let name = &target.settings.target;
+    Some(format!(
+        "until then, an old image that Helm puts back stays, so hand the image over with `kubectl \
+         release values --write` and `kubectl release leave {name}`"
+    ))
+}
+
+/// Describes all that is left, with the command for the first of it.
+fn describe_leftovers(target: &Target<'_>, why: &str) -> Option<Message> {
+    let leftovers: Vec<_> = left_pause(target).into_iter().chain(left_rollout(target)).collect();
+    let command = leftovers.first()?.command.clone();
+    let causes: Vec<_> = leftovers.into_iter().map(|leftover| leftover.cause).collect();
+    Some(Message { cause: format!("{}; {why}", causes.join("; ")), advice: None, command })
+}
+
+fn left_pause(target: &Target<'_>) -> Option<Message> {
+    let keep_stored = false;
+    let pause = pause::status(target, keep_stored)?;
+    let name = &pause.scaled_object;
+    let keda_key = PauseKind::from_mode(pause.mode.known()?)?.key();
+
+    let prefix = &target.operator.prefix;
+    let command = format!(
+        "kubectl annotate scaledobject {name} -n {} {keda_key}- {}- {}-",
+        target.observed.namespace,
+        prefix.key(AnnotationKey::PauseOwner),
+        prefix.key(AnnotationKey::PauseExpires),
+    );
+    Some(Message::with_command(format!("the ScaledObject {name} is still paused"), command))
+}
+
+/// A rollout that succeeds ends by itself, and so does this message.
+fn left_rollout(target: &Target<'_>) -> Option<Message> {
+    let active = target.active.filter(|active| !is_written_by_other(active))?;
+    let has_succeeded = open_activation(active).is_some() && is_healthy(active);
+    if has_succeeded || !target.owns_images() || !target.workload.rollout.is_unfinished() {
+        return None;
+    }
+
+    // Undoing a rollback would bring back the version that has failed.
+    let (remedy, verb) = match target.history.rollback_to(active) {
+        Some(_) => ("Kubernetes goes on with it", "status"),
+        None => ("if its pods fail, go back with `kubectl rollout undo`", "undo"),
+    };
+    let workload = format!("{}/{}", target.workload.kind.to_lowercase(), target.workload.name);
+    Some(Message::with_command(
+        format!("the rollout of {} is unfinished, and nobody judges it; {remedy}", tag(active)),
+        format!("kubectl rollout {verb} {workload} -n {}", target.observed.namespace),
+    ))
+}
