@@ -115,11 +115,18 @@ win over a tag or a repository that the user sets.
 {{- else if or (eq .Values.scope "namespace") .Values.registry.pullSecretNamespaces -}}true{{- end -}}
 {{- end -}}
 
-{{/* Rejects invalid combinations of values. The schema checks single values. */}}
+{{/* Rejects invalid combinations of values. The schema checks single values, unless its pattern would explain nothing. */}}
 {{- define "belay.validate" -}}
 {{- include "belay.validateSecrets" . -}}
 {{- if and (eq .Values.scope "namespace") (include "belay.listsNamespaces" .) -}}
 {{- fail "writeNamespaces needs scope=cluster: with scope=namespace, Belay changes only its own namespace, so remove the list" -}}
+{{- end -}}
+{{- range $name := list "allowRepos" "allowDeployments" -}}
+{{- range get $.Values $name | default list -}}
+{{- if or (contains "**" .) (not (regexMatch "^[-_.*?A-Za-z0-9]+=[-_.*?A-Za-z0-9]+/[-_.*?A-Za-z0-9]+$" .)) -}}
+{{- fail (printf "%s has the entry %q: write the namespace, an equals sign and the repository, as in shop=acme/web or shop=acme/*" $name .) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- range .Values.registry.pullSecretNamespaces -}}
 {{- if not (include "belay.readPullSecrets" $) -}}

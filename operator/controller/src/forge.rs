@@ -42,6 +42,9 @@ pub(crate) fn source_fact(
 
     let answer = match answer {
         Ok(answer) => answer,
+        Err(ReadFailure::Hidden) if access.is_anonymous => {
+            SourceAnswer::NotPublic { needs_entry: !access.may_be_private }
+        }
         // GitHub does not say whether the repository is missing or private. Answer as for a private
         // one that is not allowed, because otherwise a tenant could find out which ones exist.
         Err(ReadFailure::Hidden) if !access.may_be_private => SourceAnswer::NotAllowed,

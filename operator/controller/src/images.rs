@@ -87,7 +87,7 @@ impl PullIdentity {
 pub(crate) fn describe_failure(error: &dyn std::error::Error) -> String {
     let message = error_chain(error);
     if is_unknown_authority(error) {
-        format!("{message}; name the registry's authority in the chart's registry.caSecret")
+        format!("{message}; name the registry's authority in Belay's value registry.caSecret")
     } else {
         message
     }

@@ -210,11 +210,11 @@ fn permission_hint(message: &str) -> Option<&'static str> {
 
     Some(match (verb, resource) {
         ("create", "rollbacks") => {
-            "the role edit may roll back once an administrator sets the chart's \
+            "the role edit may roll back once an administrator sets Belay's value \
              rbac.editCanRollback"
         }
         ("patch", "namespaces") => {
-            "the role edit may freeze a namespace once an administrator sets the chart's \
+            "the role edit may freeze a namespace once an administrator sets Belay's value \
              rbac.editCanFreeze; until then, hold each target by its name"
         }
         ("create", "releases") => {
@@ -224,7 +224,7 @@ fn permission_hint(message: &str) -> Option<&'static str> {
             "all namespaces need a ClusterRoleBinding to the role view; or name one with -n"
         }
         ("get" | "list" | "watch", _) if is_belay_resource => {
-            "you need a RoleBinding to the role view, which covers Belay unless the chart's \
+            "you need a RoleBinding to the role view, which covers Belay unless Belay's value \
              rbac.aggregateToPeople is false"
         }
         ("get" | "list", "deployments" | "statefulsets" | "cronjobs") => {

@@ -53,7 +53,7 @@ impl Forge {
             None
         } else {
             let message = format!(
-                "{old_name} is now {new_name}; add that name to the chart's allowDeployments"
+                "{old_name} is now {new_name}; add that name to Belay's value allowDeployments"
             );
             Some(DriverAnswer::new(DeployState::Refused, message))
         };

@@ -65,7 +65,7 @@ impl Config {
 
         Ok(Self {
             engine: engine_settings(run),
-            options: OperatorOptions::from_arguments(run, &forge.credential, &hosts, proxy)?,
+            options: OperatorOptions::from_arguments(run, &hosts, proxy)?,
             forge,
             health_bind: run.health_bind,
             admin_bind: run.admin_bind,

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::{
-    argocd::ArgoCd, egress::Proxy, forge::ForgeCredential, notify, registry::HostPolicy,
-};
+use belay_adapters::{argocd::ArgoCd, egress::Proxy, notify, registry::HostPolicy};
 
 use super::{AllowRules, AnalysisConfig, ConfigError, RegistryConfig, argo, notifications};
 use crate::cli::{Run, ScopeKind};
@@ -44,7 +42,7 @@ pub struct OperatorOptions {
 impl OperatorOptions {
     pub(super) fn from_arguments(
         run: &Run,
-        github: &ForgeCredential,
+
         hosts: &HostPolicy,
         proxy: Option<Proxy>,
     ) -> Result<Self, ConfigError> {
@@ -60,7 +58,7 @@ impl OperatorOptions {
 
         Ok(Self {
             namespace,
-            allow: build_allow_rules(run, github),
+            allow: build_allow_rules(run),
             analysis,
             notify: notifications::build_settings(run, hosts, proxy.as_ref())?,
             argocd: argo::build_argocd_client(run, hosts, proxy.as_ref())?,
@@ -76,12 +74,10 @@ impl OperatorOptions {
 
 /// Builds the limits on tenants. An operator for the whole cluster serves several teams, so none of
 /// them may use its credentials without a rule.
-fn build_allow_rules(run: &Run, github: &ForgeCredential) -> AllowRules {
+fn build_allow_rules(run: &Run) -> AllowRules {
     let is_shared = run.scope == ScopeKind::Cluster;
-    let shares_credential = is_shared && !github.is_anonymous();
-    let allow =
-        AllowRules::new(shares_credential, run.allow_repo.clone(), run.allow_registry.clone())
-            .with_deployments(run.allow_deployment.clone());
+    let allow = AllowRules::new(is_shared, run.allow_repo.clone(), run.allow_registry.clone())
+        .with_deployments(run.allow_deployment.clone());
 
     // An empty list of rules lets nobody use the operator's registry credentials, while no list
     // lets everybody. So an operator for one namespace gets a list only if it has rules.

@@ -289,7 +289,7 @@ impl Migration<'_> {
             let key = self.settings.prefix.key(AnnotationKey::Before);
             let message = format!(
                 "{key} needs a Job, which this operator may not run; ask the cluster admin to set \
-                 the chart's migrations.enabled"
+                 Belay's value migrations.enabled"
             );
             return MigrationDecision {
                 next: MigrationStep::CannotStart(message.into()),

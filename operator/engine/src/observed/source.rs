@@ -29,6 +29,11 @@ pub enum SourceAnswer {
     },
     /// The repository does not exist, or the operator's credential cannot see it.
     NotFound,
+    /// GitHub has no such public repository, and the operator has no credential.
+    NotPublic {
+        /// Whether the namespace would need an entry in the allow-list too.
+        needs_entry: bool,
+    },
     /// The operator's allow-list forbids the repository.
     NotAllowed,
     /// The source refuses the credential, or demands one.

@@ -49,14 +49,14 @@ fn denied(secret: Option<&str>) -> ImageAnswer {
 #[case::not_allowed(
     ImageAnswer::NotAllowed,
     Gate::RegistryDenied,
-    "is not permitted; the chart's allowHosts",
+    "is not permitted; Belay's value allowHosts",
     Some("NotAllowed"),
     None
 )]
 #[case::throttled(
     ImageAnswer::Throttled { until: at(1_800_000_500), is_anonymous: true },
     Gate::RegistryUnavailable,
-    "rate-limiting anonymous requests; see the chart's registry.credentials",
+    "rate-limiting anonymous requests; see Belay's value registry.credentials",
     None,
     Some(WaitReason::RegistryThrottled)
 )]

@@ -352,7 +352,7 @@ named_values! {
         /// The operator's configuration does not permit it, or the Rollback names something that
         /// does not exist.
         NotAllowed = "NotAllowed" => [
-            Advice("ask the cluster admin to check the chart's `registry.allow`, \
+            Advice("ask the cluster admin to check Belay's value `registry.allow`, \
                     `allowDeployments` or `argocd.url`")
         ],
         /// The driver `native` needs a workload with Belay's annotations, and this target has none.

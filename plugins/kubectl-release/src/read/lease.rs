@@ -71,7 +71,7 @@ impl Operators {
     pub fn notes_on_failed_reads(&self) -> impl Iterator<Item = String> {
         self.0.values().filter_map(Fact::unknown_reason).map(|why| {
             let remedy = match why {
-                UnknownReason::Forbidden(_) => "; the chart's rbac.leaseReaders grants that",
+                UnknownReason::Forbidden(_) => "; Belay's value rbac.leaseReaders grants that",
                 _ => "",
             };
             format!("note: could not check whether the operator runs: {}{remedy}", why.describe())

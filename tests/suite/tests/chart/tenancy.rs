@@ -32,8 +32,8 @@ async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
     shop.wait_for_image("web", &format!("{ECR}/shop/web:1.1.0")).await?;
 
     let ecr = |path| format!("{ECR}/{path}");
-    let denied = "is denied without a pull secret; see the chart's registry.readPullSecrets";
-    let refused = "is not permitted; the chart's allowHosts must list a private host, and \
+    let denied = "is denied without a pull secret; see Belay's value registry.readPullSecrets";
+    let refused = "is not permitted; Belay's value allowHosts must list a private host, and \
                    registry.allow must be empty or list the repository";
     let images = [
         (tenant, "web", ecr("shop/private"), denied),
@@ -61,7 +61,11 @@ async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
     for (name, repo) in repos {
         assert_eq!(
             stalled(tenant, name, StalledReason::NotAllowed).await?,
-            format!("{repo} is not permitted, or does not exist; see the chart's allowRepos")
+            format!(
+                "{repo} is not permitted, or does not exist; if it is private, add {}={repo} to \
+                 allowRepos in Belay's values",
+                tenant.namespace
+            )
         );
     }
     let mut answers = Vec::new();

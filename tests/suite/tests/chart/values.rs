@@ -81,9 +81,6 @@ async fn an_unknown_value_is_refused_by_its_name(
 #[case("/registry/allow", json!("ghcr.io"))]
 #[case("/registry/allow", json!(["https://ghcr.io"]))]
 #[case("/registry/allow", json!(["ghcr.io/*"]))]
-#[case("/allowRepos", json!(["acme/web"]))]
-#[case("/allowRepos", json!(["shop=acme"]))]
-#[case("/allowRepos", json!(["shop=acme/**"]))]
 #[case("/allowHosts", json!(["10.0.0.0/8"]))]
 #[case("/allowHosts", json!(["ftp://a.example:21"]))]
 #[case("/allowImageCheckSkip", json!("true"))]
@@ -160,6 +157,9 @@ async fn an_unusual_value_is_accepted(#[case] pointer: &str, #[case] value: Valu
 #[case::proxy_password(json!({ "proxy": { "url": "http://a:b@proxy" } }), "credentialsSecret")]
 #[case::webhook_of_two(json!({ "replicas": 2, "webhook": { "secretName": "a" } }), "replicas=1")]
 #[case::listed(json!({ "scope": "namespace", "writeNamespaces": [] }), "needs scope=cluster")]
+#[case::no_namespace(json!({ "allowRepos": ["acme/web"] }), "as in shop=acme/web")]
+#[case::no_name(json!({ "allowDeployments": ["shop=acme"] }), "allowDeployments has the entry")]
+#[case::two_stars(json!({ "allowRepos": ["shop=acme/**"] }), "allowRepos has the entry")]
 #[case::from_itself(
     json!({ "migrateFrom": { "fieldManager": "belay-operator" } }),
     "migrateFrom.fieldManager=belay-operator is the operator's own"

@@ -159,7 +159,8 @@ fn describe_not_allowed(target: &Target<'_>) -> String {
     {
         return format!(
             "{repo} is not permitted, or does not exist, and the image still comes from {}; to move it, \
-             upgrade with --accept-image, or else see the chart's registry.allow and allowHosts",
+             upgrade with --accept-image, or else see registry.allow and allowHosts in \
+             Belay's values",
             running.repository().host()
         );
     }
@@ -167,7 +168,11 @@ fn describe_not_allowed(target: &Target<'_>) -> String {
     if repo.is_registry() {
         describe_forbidden_registry(repo)
     } else {
-        format!("{repo} is not permitted, or does not exist; see the chart's allowRepos")
+        format!(
+            "{repo} is not permitted, or does not exist; if it is private, add {}={repo} to \
+             allowRepos in Belay's values",
+            target.observed.namespace
+        )
     }
 }
 

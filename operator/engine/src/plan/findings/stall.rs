@@ -102,7 +102,7 @@ pub(crate) fn gitops_message(manager: &str) -> String {
 /// applies, because that would tell a tenant about the operator's network.
 pub(crate) fn describe_forbidden_registry(subject: impl Display) -> String {
     format!(
-        "{subject} is not permitted; the chart's allowHosts must list a private host, and \
+        "{subject} is not permitted; Belay's value allowHosts must list a private host, and \
          registry.allow must be empty or list the repository"
     )
 }

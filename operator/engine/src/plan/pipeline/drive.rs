@@ -87,7 +87,7 @@ impl Pipeline<'_> {
             }
             _ => return None,
         };
-        Some(format!("the chart's {chart_value} is not set"))
+        Some(format!("Belay's value {chart_value} is not set"))
     }
 
     /// The end of a Rollback whose driver can no longer be asked. It is rejected if the driver has
@@ -148,7 +148,8 @@ impl Pipeline<'_> {
         if let DriverDeployment::Github(github) = &request.deployment
             && !allowed_repos.iter().flatten().any(|repo| *repo == github.repo)
         {
-            let message = format!("the chart's allowDeployments lacks {namespace}={}", github.repo);
+            let message =
+                format!("Belay's value allowDeployments lacks {namespace}={}", github.repo);
             return Err(RequestError { rejection: Rejection::NotAllowed, message });
         }
         Ok(request)

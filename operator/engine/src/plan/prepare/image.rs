@@ -133,7 +133,7 @@ fn ask_registry(
         }
         Ok(ImageAnswer::Denied { secret: None }) => {
             let message = format!(
-                "{image} is denied without a pull secret; see the chart's registry.readPullSecrets"
+                "{image} is denied without a pull secret; see Belay's value registry.readPullSecrets"
             );
             findings.note(Note::PullSecretMissing, "");
             (Gate::RegistryDenied, message)

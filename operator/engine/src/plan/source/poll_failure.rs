@@ -94,13 +94,28 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     let repo = &target.settings.repo;
     let host = if repo.is_registry() { "the registry" } else { "GitHub" };
     let polled = target.observed.source.get();
-    let is_refusal = matches!(polled, Ok(SourceAnswer::NotFound | SourceAnswer::Denied { .. }));
+    let is_refusal = matches!(
+        polled,
+        Ok(SourceAnswer::NotFound | SourceAnswer::NotPublic { .. } | SourceAnswer::Denied { .. })
+    );
     let cause = match polled {
         // A source that is not allowed has a stall of its own, which `run_selection` reports.
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
         Ok(SourceAnswer::NotFound) => {
             let subject = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
             format!("{host} shows no {subject} {repo}")
+        }
+        Ok(SourceAnswer::NotPublic { needs_entry }) => {
+            let token = format!(
+                "GitHub shows no repository {repo}; if it is private, set github.tokenSecret.name \
+                 in Belay's values"
+            );
+            let namespace = &target.observed.namespace;
+            if *needs_entry {
+                format!("{token}, and add {namespace}={repo} to allowRepos")
+            } else {
+                token
+            }
         }
         Ok(SourceAnswer::Denied { is_anonymous, status }) => {
             describe_denial(target, *is_anonymous, *status)
@@ -150,15 +165,20 @@ fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> Stri
     let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
     if repo.is_registry() && is_anonymous {
         format!(
-            "the registry does not {verb} {repo} without a pull secret ({status}); see the \
-             chart's registry.readPullSecrets"
+            "the registry does not {verb} {repo} without a pull secret ({status}); see \
+             registry.readPullSecrets in Belay's values"
         )
     } else if repo.is_registry() {
         format!("the registry refuses the credentials for {verb}ing {repo} ({status})")
     } else if is_anonymous {
         format!(
-            "GitHub refuses to show {repo} without a token ({status}); see the chart's \
-             github.tokenSecret"
+            "GitHub refuses to show {repo} without a token ({status}); set \
+             github.tokenSecret.name in Belay's values"
+        )
+    } else if status == 403 {
+        format!(
+            "GitHub refuses the credential for {repo} (403); check the operator's token or App, the \
+             organisation's IP allow list, and that the token is authorised for single sign-on"
         )
     } else {
         format!(

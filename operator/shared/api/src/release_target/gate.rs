@@ -97,7 +97,7 @@ table! {
             => [Advice("check that the build pushed the image")],
         /// The registry denies access.
         RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits) => [
-            Advice("check the pull secret, the chart's `registry.readPullSecrets`, and the \
+            Advice("check the pull secret, Belay's value `registry.readPullSecrets`, and the \
                     namespace's RoleBinding for it")
         ],
         /// The registry is unreachable, failing or rate-limiting requests.

@@ -108,7 +108,7 @@ table! {
         /// The operator's allow-lists do not permit the repository, registry, host or namespace,
         /// or the repository does not exist.
         NotAllowed = "NotAllowed", Policy => [
-            Advice("check the name, and the chart's allowRepos, registry.allow and allowHosts")
+            Advice("change Belay's values as the message says")
         ],
         /// The running image is not from the expected repository; Belay never changes repositories.
         RepositoryDiffers = "RepositoryDiffers", Image
@@ -118,8 +118,7 @@ table! {
             => [Advice("check the `repo` annotation"), Leave],
         /// GitHub or the registry has no such repository, or the operator has no access to it.
         RepositoryNotFound = "RepositoryNotFound", Policy => [
-            Advice("check the `repo` annotation, and the chart's `github.tokenSecret` or \
-                    `registry.readPullSecrets`")
+            Advice("check the `repo` annotation, and the operator's access to that repository")
         ],
         /// Belay cannot tell from the running image's tag which version or image comes next.
         CannotCompare = "CannotCompare", Policy => [
@@ -222,7 +221,7 @@ named_values! {
         ChangedByAdmission = "ChangedByAdmission",
         /// The operator has no GitHub credentials, so it finds new releases later.
         Unauthenticated = "Unauthenticated"
-            => [Advice("set the chart's `github.tokenSecret.name` or `github.app`")],
+            => [Advice("set `github.tokenSecret.name` or `github.app` in Belay's values")],
         /// The repository has more releases than Belay reads; the oldest are ignored.
         ListTruncated = "ListTruncated" => [Advice("remove old releases")],
         /// The running tag now points to another image; Belay changes nothing.
@@ -240,7 +239,7 @@ named_values! {
             => [Advice("grant the operator `patch` on ScaledObjects, as the chart does")],
         /// The operator cannot list nodes, so the image's platforms were not checked.
         PlatformsNotChecked = "PlatformsNotChecked"
-            => [Advice("set the chart's `rbac.nodes` to true")],
+            => [Advice("set `rbac.nodes` to true in Belay's values")],
         /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
         /// rollout. The matching event is `PodsNotWatched`.
         PodsListed = "PodsListed" => [Advice("grant the operator `watch` on pods")],

@@ -58,7 +58,7 @@ fn check_migrations_enabled(
     }
 
     let message = format!(
-        "it has {key}, but the chart's migrations.enabled is false, so no update can start"
+        "it has {key}, but Belay's value migrations.enabled is false, so no update can start"
     );
     Some(SetupProblem::certain(message, vec![operator.command_to_enable("migrations.enabled")]))
 }

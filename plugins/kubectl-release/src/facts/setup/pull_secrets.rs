@@ -42,7 +42,7 @@ pub(super) fn find_problem(
             return None;
         };
         let message = format!(
-            "{cause}, but the operator reads no pull secrets: the chart's \
+            "{cause}, but the operator reads no pull secrets: Belay's value \
              registry.readPullSecrets is false"
         );
 
@@ -66,7 +66,7 @@ pub(super) fn find_problem(
     } else {
         format!(
             "its registry is private: the operator needs a pull secret of the pods for that host, \
-             the chart's registry.readPullSecrets, and in this namespace a RoleBinding to the \
+             Belay's value registry.readPullSecrets, and in this namespace a RoleBinding to the \
              ClusterRole {role}"
         )
     };

@@ -72,7 +72,7 @@ fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static
     let needs_permission = !endpoint.has_tls || endpoint.looks_internal();
     if needs_permission && !allowed_hosts.iter().any(|entry| endpoint.is_allowed_by(entry)) {
         return Some(
-            "has a url that is internal or without TLS, which the chart's allowHosts does not list",
+            "has a url that is internal or without TLS, which Belay's value allowHosts does not list",
         );
     }
 

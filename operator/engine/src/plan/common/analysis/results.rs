@@ -137,7 +137,7 @@ impl History<'_> {
         }
 
         if facts.is_none() {
-            return Some("analysis is off; set the chart's analysis.enabled".to_owned());
+            return Some("analysis is off; set Belay's value analysis.enabled".to_owned());
         }
         let started = condition(active, ANALYSIS_STARTED)?;
         if !analysis_started(active) {

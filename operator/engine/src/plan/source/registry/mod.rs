@@ -174,7 +174,7 @@ pub(crate) fn definite_answer(answer: &Fact<ImageAnswer>) -> Result<&ImageAnswer
 
 pub(crate) fn describe_throttling(anonymous: bool) -> &'static str {
     if anonymous {
-        "the registry is rate-limiting anonymous requests; see the chart's registry.credentials \
+        "the registry is rate-limiting anonymous requests; see Belay's value registry.credentials \
          and registry.mirrors"
     } else {
         "the registry is rate-limiting requests"
