@@ -228,9 +228,7 @@ impl Registry {
         // Google describes each of up to 10,000 images in one page of tags.
         let limit =
             if request.is_list() { self.size_limit.saturating_mul(2) } else { self.size_limit };
-        let encoding = head.headers.get(header::CONTENT_ENCODING);
-        let is_compressed = request.is_list()
-            && encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"));
+        let is_compressed = request.is_list() && body::is_gzip(&head.headers);
         let body = match body::read(body, limit).await {
             Ok(body) if is_compressed => body::gunzip(&body, limit).map_err(|error| match error {
                 BodyError::TooLarge => ResponseProblem::TooLarge,

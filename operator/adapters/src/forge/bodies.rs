@@ -11,7 +11,7 @@ use crate::json_object::JsonObject;
 const MAX_TAG_BYTES: usize = 1_024;
 
 /// A release from GitHub's API, without its notes and assets.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct ReleaseBody(pub ListedVersion);
 
 /// A release before its fields are checked.

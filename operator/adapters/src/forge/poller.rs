@@ -102,7 +102,7 @@ impl Poller {
     /// that says that the repository has changed. Hints in quick succession share one later poll.
     pub fn hint(&self, repo: &RepoSlug) {
         // A cached first page may be reused without a request, which would hide the change.
-        self.forge.forget_first_page(repo);
+        self.forge.forget_pages(repo);
 
         let now = self.now();
         if let Some(entry) = self.state().repositories.get_mut(repo)

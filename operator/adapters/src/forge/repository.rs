@@ -105,10 +105,10 @@ impl Forge {
         self.caches().remove(repo);
     }
 
-    /// Drops the cached first page, so that the next read fetches it.
-    pub(super) fn forget_first_page(&self, repo: &RepoSlug) {
+    /// Drops the cached pages of releases, so that the next read fetches them.
+    pub(super) fn forget_pages(&self, repo: &RepoSlug) {
         if let Some(cache) = self.caches().get_mut(repo) {
-            cache.forget_first_page();
+            cache.forget_pages();
         }
     }
 

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::{ForgeError, ReadFailure};
 
 /// One page of a response.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Page<T> {
     pub value: Arc<T>,
     /// Whether another page follows.

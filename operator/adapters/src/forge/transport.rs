@@ -98,7 +98,12 @@ impl LimitedTransport {
         &mut self,
         mut request: Request<OctoBody>,
     ) -> Result<Response<Full<Bytes>>, TransportError> {
-        request.headers_mut().insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
+        let headers = request.headers_mut();
+        headers.insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
+        headers.insert(header::ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
+        // GitHub refuses a version whose support has ended. Without one, each server answers with
+        // its default, and the fields that Belay reads are the same in all.
+        headers.remove("x-github-api-version");
 
         // octocrab signs a token request itself, with the node's clock, so that signature is
         // replaced. A request of the App itself, and not of an installation, has none yet.
@@ -114,6 +119,13 @@ impl LimitedTransport {
         let response = self.inner.call(request).await.map_err(connection_error)?;
         let (head, body) = response.into_parts();
         let body = match body::read(body, self.size_limit).await {
+            // A 304 may repeat the header, but has no body.
+            Ok(body) if body::is_gzip(&head.headers) && !body.is_empty() => {
+                body::gunzip(&body, self.size_limit).map_err(|error| match error {
+                    BodyError::TooLarge => TransportError::TooLarge,
+                    BodyError::Broken(error) => TransportError::Connection(error.into()),
+                })?
+            }
             Ok(body) => body,
             Err(BodyError::TooLarge) => return Err(TransportError::TooLarge),
             Err(BodyError::Broken(error)) => return Err(connection_error(error)),

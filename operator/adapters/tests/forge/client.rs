@@ -23,13 +23,13 @@ async fn the_second_answer_is_a_304_with_the_value_of_the_first() {
 }
 
 #[tokio::test]
-async fn a_request_has_one_user_agent_one_version_and_no_more_than_it_needs() {
+async fn a_request_has_one_user_agent_no_version_and_no_more_than_it_needs() {
     let github = github();
     latest(&anonymous(&github)).await.unwrap();
     let log = github.log();
     let request = log.last().unwrap();
     assert_eq!(values(request, "user-agent"), [concat!("belay/", env!("CARGO_PKG_VERSION"))]);
-    assert_eq!(values(request, "x-github-api-version").len(), 1);
+    assert_eq!(values(request, "x-github-api-version").len(), 0);
     assert_eq!(values(request, "accept"), ["application/vnd.github+json"]);
     assert_eq!(values(request, "authorization"), Vec::<&str>::new());
     assert_eq!(values(request, "if-none-match"), Vec::<&str>::new());

@@ -193,3 +193,27 @@ async fn a_page_that_github_gives_up_on_gets_shorter_for_an_hour() {
         .await;
     assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 2);
 }
+
+#[tokio::test]
+async fn a_long_list_at_rest_costs_one_request_although_assets_are_downloaded() {
+    let polled = Polled::new();
+    for patch in 1..=120 {
+        let release = NewRelease::new(format!("v1.1.{patch}")).asset("web.tgz");
+        polled.github.publish(REPO, release).unwrap();
+    }
+    let wants = WantedReleases { needs_all_pages: true, ..WantedReleases::default() };
+    let releases_and_requests = async |minutes| {
+        polled.github.advance(Duration::from_mins(minutes));
+        let reading = polled.forge.read(&slug(REPO), &wants).await;
+        (reading.list.unwrap().unwrap().items.len(), reading.requests.total)
+    };
+    assert_eq!(releases_and_requests(1).await, (122, 3));
+    assert_eq!(releases_and_requests(1).await, (122, 1));
+
+    polled.github.publish(REPO, NewRelease::new("v1.0.1").make_latest(MakeLatest::False)).unwrap();
+    assert_eq!(releases_and_requests(1).await, (123, 3));
+
+    polled.github.withdraw(REPO, "v1.0.0").unwrap();
+    assert_eq!(releases_and_requests(59).await, (123, 1));
+    assert_eq!(releases_and_requests(1).await, (122, 3));
+}

@@ -1,9 +1,10 @@
 //! Responses that are malformed, too large, too slow, or redirects.
 
-use std::time::Duration;
+use std::{io::Write as _, time::Duration};
 
 use belay_adapters::forge::{ForgeClient, ForgeCredential, ForgeSettings, ReleaseBody};
 use belay_testkit::github::{Matching, Reply, Times};
+use flate2::{Compression, write::GzEncoder};
 use rstest::rstest;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -126,6 +127,33 @@ async fn bytes_that_come_slowly_end_by_the_same_deadline() {
     };
     let client = ForgeClient::new(settings).unwrap();
     assert_eq!(word(&latest(&client).await), "deadline");
+    server.await.unwrap();
+}
+
+#[rstest]
+#[case::small(0, "fresh v1")]
+#[case::larger_than_the_limit(10_000, "too-large")]
+#[tokio::test]
+async fn a_compressed_body_has_the_same_limit(#[case] padding: usize, #[case] expected: &str) {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(br#"{"tag_name":"v1","draft":false,"prerelease":false}"#).unwrap();
+    encoder.write_all(" ".repeat(padding).as_bytes()).unwrap();
+    let body = encoder.finish().unwrap();
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let base = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+    let server = tokio::spawn(async move {
+        let (mut connection, _) = listener.accept().await.unwrap();
+        let mut request = [0; 4096];
+        let length = connection.read(&mut request).await.unwrap();
+        assert!(String::from_utf8_lossy(&request[..length]).contains("accept-encoding: gzip"));
+        connection.write_all(b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n").await.unwrap();
+        connection.write_all(&body).await.unwrap();
+    });
+
+    let settings = settings(&github(), ForgeCredential::Anonymous);
+    let client = ForgeClient::new(ForgeSettings { base, size_limit: 1000, ..settings }).unwrap();
+    assert_eq!(word(&latest(&client).await), expected);
     server.await.unwrap();
 }
 

@@ -3,6 +3,7 @@
 use std::io::Read as _;
 
 use bytes::{Bytes, BytesMut};
+use http::{HeaderMap, header};
 use http_body::Body;
 use http_body_util::BodyExt as _;
 
@@ -36,6 +37,11 @@ where
         buffer.extend_from_slice(&data);
     }
     Ok(buffer.freeze())
+}
+
+pub fn is_gzip(headers: &HeaderMap) -> bool {
+    let encoding = headers.get(header::CONTENT_ENCODING);
+    encoding.is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"))
 }
 
 /// Decompresses a body to at most `limit` bytes.

@@ -2,11 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use belay_engine::selection::ListedVersion;
+use belay_engine::selection::{ListedVersion, Versions};
 use jiff::Timestamp;
 
 use super::fetched::Fetched;
-use crate::{clock::between, forge::RepoIdentity};
+use crate::{
+    clock::between,
+    forge::{Page, ReleaseBody, RepoIdentity},
+};
 
 /// Whatever is cached is checked with GitHub at least this often, even if nothing has changed.
 const RECHECK_INTERVAL: Duration = Duration::from_hours(1);
@@ -23,6 +26,7 @@ pub(crate) struct RepoCache {
     /// The smaller page size, if the default was too large or too slow.
     pub(super) page_size: Option<PageSize>,
     pub(super) first_page: Option<Arc<FirstPage>>,
+    pub(super) all_pages: Option<Arc<ReleasePages>>,
     /// The tag of the latest release, once the first page has shown that it is not a backport.
     pub(super) non_backport_tag: Option<String>,
 
@@ -45,8 +49,9 @@ impl RepoCache {
         *self = Self { renamed_id, page_size: self.page_size, ..Self::default() };
     }
 
-    pub(crate) fn forget_first_page(&mut self) {
+    pub(crate) fn forget_pages(&mut self) {
         self.first_page = None;
+        self.all_pages = None;
     }
 }
 
@@ -59,6 +64,24 @@ pub(super) struct FirstPage {
     /// When GitHub sent the whole page again, and not a 304, although no release had changed. Each
     /// such response counts against the rate limit, so the page is then not requested for a while.
     pub(super) repeated_at: Option<Timestamp>,
+}
+
+/// The pages of one list of releases.
+#[derive(Debug)]
+pub(super) struct ReleasePages {
+    pub(super) pages: Vec<Page<Vec<ReleaseBody>>>,
+    pub(super) read_at: Timestamp,
+}
+
+impl ReleasePages {
+    pub(super) fn to_versions(&self) -> Versions {
+        let releases = self.pages.iter().flat_map(|page| page.value.iter());
+        Versions {
+            items: releases.map(|ReleaseBody(release)| release.clone()).collect(),
+            truncated: self.pages.last().is_some_and(|page| page.has_next),
+            ..Versions::default()
+        }
+    }
 }
 
 /// How many releases are requested with each page.

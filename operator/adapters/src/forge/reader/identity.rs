@@ -33,7 +33,7 @@ impl RepoReader<'_> {
         let previous = self.cache.identity.replace(identity.clone());
         if previous.is_some_and(|previous| previous.id != identity.id) {
             // The content may belong to the previous repository.
-            self.cache.first_page = None;
+            self.cache.forget_pages();
             self.cache.non_backport_tag = None;
             return Err(Restart);
         }

@@ -119,6 +119,8 @@ impl<'a> RepoReader<'a> {
         }
         if wants.needs_all_pages {
             releases.list = Some(self.list_releases(base, MAX_PAGES).await?);
+        } else {
+            self.cache.all_pages = None;
         }
         if wants.needs_first_page {
             releases.first_page = Some(self.read_first_page(base, releases.latest.as_ref()).await?);

@@ -15,7 +15,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
     MAX_PAGES, RepoReader, Restart,
-    cache::{FirstPage, PageSize, is_recent},
+    cache::{FirstPage, PageSize, ReleasePages, is_recent},
     fetched::{Fetched, no_permission},
 };
 use crate::{
@@ -185,6 +185,9 @@ impl RepoReader<'_> {
 
     /// Reads up to `max_pages` pages of releases. If a page is too large or too slow, it starts
     /// again with smaller pages.
+    ///
+    /// Each download of an asset changes a page's ETag. So while the first page has the same
+    /// releases, the others are read only once an hour.
     pub(super) async fn list_releases(
         &mut self,
         base: &str,
@@ -195,16 +198,27 @@ impl RepoReader<'_> {
         self.cache.page_size.take_if(|size| !is_recent(size.since, now));
         let mut size = self.cache.page_size.unwrap_or(PageSize::default_at(now));
 
-        let mut list = Versions::default();
+        let wants_all = max_pages > 1;
+        let cached = self.cache.all_pages.take_if(|_| wants_all);
+        let mut list = ReleasePages { pages: Vec::new(), read_at: now };
         let mut number = 1;
         while number <= max_pages {
             let path = format!("{base}/releases?per_page={}&page={number}", size.releases);
             let response = self.get_and_count::<Vec<ReleaseBody>>(&path).await;
+            if let Ok(ForgeResponse::Found { page, .. }) = &response
+                && let Some(known) = &cached
+                && number == 1
+                && known.pages.first() == Some(page)
+                && is_recent(known.read_at, now)
+            {
+                self.cache.all_pages = Some(known.clone());
+                return Ok(Fetched::Found(known.to_versions()));
+            }
             if is_too_large_or_slow(&response)
                 && let Some(smaller) = size.smaller()
             {
                 size = smaller;
-                list = Versions::default();
+                list.pages.clear();
                 number = 1;
                 continue;
             }
@@ -214,9 +228,9 @@ impl RepoReader<'_> {
                 Fetched::NotFound => return Ok(Fetched::NotFound),
                 Fetched::Unknown(failure) => return Ok(Fetched::Unknown(failure)),
             };
-            list.items.extend(page.value.iter().map(|ReleaseBody(release)| release.clone()));
-            list.truncated = page.has_next;
-            if !page.has_next {
+            let has_next = page.has_next;
+            list.pages.push(page);
+            if !has_next {
                 break;
             }
             number += 1;
@@ -224,7 +238,11 @@ impl RepoReader<'_> {
 
         // A smaller size is kept only if it has helped, because in an outage every size fails.
         self.cache.page_size = if size.is_default() { None } else { Some(size) };
-        Ok(Fetched::Found(list))
+        let versions = list.to_versions();
+        if wants_all {
+            self.cache.all_pages = Some(Arc::new(list));
+        }
+        Ok(Fetched::Found(versions))
     }
 }
 
