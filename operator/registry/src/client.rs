@@ -12,8 +12,7 @@ use reqwest::Url;
 use super::{
     AllowedHost, CloudIdentity, DnsLookup, HostPolicy, HostRefusal, Patience, RegistryError,
     RequestKind, cache::ContentCache, identity::CloudTokens, login_check::LoginChecks,
-    proxy_check::ProxyCheck, resolver::checked_client_builder, sessions::Sessions,
-    throttles::Throttles,
+    resolver::checked_client_builder, sessions::Sessions, throttles::Throttles,
 };
 use crate::support::{
     clock::Clock,
@@ -75,8 +74,7 @@ pub struct Registry {
     pub(super) clock: Clock,
     pub(super) patience: Option<Patience>,
     pub(super) login_checks: LoginChecks,
-    /// Set if a person waits, and has a proxy.
-    pub(super) proxy_check: Option<ProxyCheck>,
+    pub(super) proxy: Option<Proxy>,
     /// The listed hosts that have been asked.
     used_hosts: Mutex<Vec<AllowedHost>>,
 }
@@ -112,7 +110,7 @@ impl Registry {
             clock: settings.clock,
             patience: settings.patience,
             login_checks: LoginChecks::default(),
-            proxy_check: settings.patience.and(settings.proxy).map(ProxyCheck::new),
+            proxy: settings.proxy,
             used_hosts: Mutex::default(),
         })
     }

@@ -74,9 +74,9 @@ pub enum RegistryError {
         #[source]
         source: reqwest::Error,
     },
-    /// A person's proxy has refused its password, in this request or in an earlier one.
-    #[error("the proxy has refused the password")]
-    ProxyRefusedPassword,
+    /// The proxy has refused its password, in this request or in an earlier one.
+    #[error(transparent)]
+    ProxyRefusedPassword(#[from] crate::support::egress::RefusedPassword),
     /// The responses did not arrive in time.
     #[error("ask {host}: no whole answer within {seconds} s")]
     Deadline {
@@ -149,7 +149,7 @@ impl RegistryError {
             Self::Unreadable { problem, .. } => *problem != ResponseProblem::TooLarge,
             Self::Throttled { .. }
             | Self::Transport { .. }
-            | Self::ProxyRefusedPassword
+            | Self::ProxyRefusedPassword(_)
             | Self::Deadline { .. } => false,
         }
     }
@@ -162,7 +162,7 @@ impl RegistryError {
             Self::RealmRefused { .. } => "realm",
             Self::NotAllowed { .. } => "not-allowed",
             Self::Upstream { .. } => "upstream",
-            Self::Transport { .. } | Self::ProxyRefusedPassword => "transport",
+            Self::Transport { .. } | Self::ProxyRefusedPassword(_) => "transport",
             Self::Deadline { .. } => "deadline",
             Self::Unreadable { .. } => "unreadable",
         }

@@ -203,8 +203,8 @@ impl Registry {
         host: &str,
     ) -> Result<Reply, RegistryError> {
         let sending = Box::pin(within(self.timeout, host, self.send(request, host)));
-        match &self.proxy_check {
-            Some(check) => check.send(&request.url, sending).await,
+        match &self.proxy {
+            Some(proxy) => proxy.send(&request.url, sending, |reply| reply.status).await,
             None => sending.await,
         }
     }

@@ -34,7 +34,6 @@ mod manifest;
 mod pace;
 mod paging;
 mod patience;
-mod proxy_check;
 mod pull_secret;
 mod realm;
 mod reply;

@@ -84,6 +84,8 @@ fn build_octocrab(
 ) -> Octocrab {
     let transport = LimitedTransport {
         inner: ReqwestConnector::new(settings.http.clone()),
+        base: settings.base.clone(),
+        proxy: settings.proxy.clone(),
         timeout: settings.timeout,
         size_limit: settings.size_limit,
         signer: signer.map(Arc::new),

@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use super::ForgeCredential;
-use crate::clock::Clock;
+use crate::{clock::Clock, egress::Proxy};
 
 #[derive(Clone)]
 pub struct ForgeSettings {
@@ -20,6 +20,8 @@ pub struct ForgeSettings {
     pub cache_size: usize,
     /// The HTTP client, from [`crate::egress`].
     pub http: reqwest::Client,
+    /// The proxy that `http` uses.
+    pub proxy: Option<Proxy>,
     pub clock: Clock,
 }
 
@@ -34,6 +36,7 @@ impl ForgeSettings {
             concurrency: 4,
             cache_size: 16_384,
             http,
+            proxy: None,
             clock: Clock::system(),
         }
     }

@@ -21,7 +21,7 @@ use tower::{BoxError, Service};
 use crate::{
     Clock,
     body::{self, BodyError},
-    egress::USER_AGENT,
+    egress::{Proxy, RefusedPassword, USER_AGENT},
     json_object::JsonObject,
 };
 
@@ -65,10 +65,18 @@ pub(crate) enum TransportError {
     Token { status: StatusCode, headers: HeaderMap, mentions_limit: bool },
 }
 
+impl From<RefusedPassword> for TransportError {
+    fn from(error: RefusedPassword) -> Self {
+        Self::Connection(error.into())
+    }
+}
+
 /// Sends requests through a [`reqwest::Client`].
 #[derive(Clone)]
 pub(crate) struct LimitedTransport {
     pub(crate) inner: ReqwestConnector,
+    pub(crate) base: reqwest::Url,
+    pub(crate) proxy: Option<Proxy>,
     pub(crate) timeout: Duration,
     pub(crate) size_limit: usize,
     pub(crate) signer: Option<Arc<AppSigner>>,
@@ -116,7 +124,11 @@ impl LimitedTransport {
             request.headers_mut().insert(header::AUTHORIZATION, bearer);
         }
 
-        let response = self.inner.call(request).await.map_err(connection_error)?;
+        let sending = async { self.inner.call(request).await.map_err(connection_error) };
+        let response = match &self.proxy {
+            Some(proxy) => proxy.send(&self.base, sending, Response::status).await?,
+            None => sending.await?,
+        };
         let (head, body) = response.into_parts();
         let body = match body::read(body, self.size_limit).await {
             // A 304 may repeat the header, but has no body.

@@ -4,9 +4,13 @@ use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    forge::{Forge, ForgeClient, ForgeSettings, PollResult, WantedReleases},
+    egress::{self, Proxy, ProxyLogin},
+    forge::{Forge, ForgeClient, ForgeCredential, ForgeSettings, PollResult, WantedReleases},
 };
-use belay_testkit::github::{GitHub, MakeLatest, Matching, NewRelease, Reply, Rights, Times};
+use belay_testkit::{
+    github::{GitHub, MakeLatest, Matching, NewRelease, Reply, Rights, Times},
+    proxy::EgressProxy,
+};
 use rstest::rstest;
 
 use crate::support::{REPO, TokenFile, github, settings, slug};
@@ -216,4 +220,25 @@ async fn a_long_list_at_rest_costs_one_request_although_assets_are_downloaded() 
     polled.github.withdraw(REPO, "v1.0.0").unwrap();
     assert_eq!(releases_and_requests(59).await, (123, 1));
     assert_eq!(releases_and_requests(1).await, (122, 3));
+}
+
+#[rstest]
+#[tokio::test]
+async fn a_proxys_refused_password_is_sent_once(#[values("http", "https")] scheme: &str) {
+    let server = EgressProxy::start(0).await.unwrap();
+    let proxy = Proxy::new(&server.url.parse().unwrap(), &[], ProxyLogin::parse("belay:stale"));
+    let http = egress::builder(&[], Some(&proxy)).unwrap().build().unwrap();
+    let base = format!("{scheme}://github.example").parse().unwrap();
+    let settings = ForgeSettings::new(base, ForgeCredential::Anonymous, http);
+    let forge =
+        Forge::new(ForgeClient::new(ForgeSettings { proxy: Some(proxy), ..settings }).unwrap());
+
+    let wants = WantedReleases { needs_latest: true, ..WantedReleases::default() };
+    let repos = ["acme/a", "acme/b", "acme/c"].map(slug);
+    for reading in
+        futures::future::join_all(repos.iter().map(|repo| forge.read(repo, &wants))).await
+    {
+        assert!(format!("{reading:?}").contains("refused the password"), "{reading:?}");
+    }
+    assert_eq!(server.refusals(), 1);
 }

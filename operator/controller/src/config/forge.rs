@@ -59,7 +59,7 @@ impl ForgeConfig {
         let http = tls::build_http_client("GitHub", &ca, self.proxy.as_ref())?;
 
         let settings = ForgeSettings::new(self.base_url.clone(), self.credential.clone(), http);
-        ForgeClient::new(ForgeSettings { clock, ..settings })
+        ForgeClient::new(ForgeSettings { clock, proxy: self.proxy.clone(), ..settings })
             .map_err(|error| ConfigError::tls("GitHub", error))
     }
 }

@@ -1,11 +1,14 @@
 //! TLS, proxy and other settings that all outbound HTTP clients share.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{error::Error, fmt, sync::Arc, time::Duration};
 
 use belay_connect::{CertificateVerifier, Environment, matches_no_proxy};
-use reqwest::{ClientBuilder, Url};
+use reqwest::{ClientBuilder, StatusCode, Url};
 use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
 use rustls_platform_verifier::Verifier;
+
+use super::proxy_check::ProxyCheck;
+pub use super::proxy_check::RefusedPassword;
 
 /// The `User-Agent` that is sent to GitHub and to registries.
 pub const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
@@ -45,6 +48,10 @@ pub struct Proxy {
     pub hosts: Vec<String>,
     route: Route,
     inner: reqwest::Proxy,
+    /// Whether it has a login apart from one in its URL.
+    has_login: bool,
+    /// All clones share it, so that one refusal stops every client.
+    check: Arc<ProxyCheck>,
 }
 
 impl Proxy {
@@ -59,6 +66,7 @@ impl Proxy {
         });
         if let Some(ProxyLogin { user, password }) = login {
             this.inner = this.inner.basic_auth(user, password);
+            this.has_login = true;
         }
         this
     }
@@ -67,12 +75,26 @@ impl Proxy {
         hosts: Vec<String>,
         route: impl Fn(&Url) -> Option<Url> + Clone + Send + Sync + 'static,
     ) -> Self {
-        Self { hosts, route: Arc::new(route.clone()), inner: reqwest::Proxy::custom(route) }
+        Self {
+            hosts,
+            route: Arc::new(route.clone()),
+            inner: reqwest::Proxy::custom(route),
+            has_login: false,
+            check: Arc::default(),
+        }
     }
 
-    /// Whether a request to `destination` sends a password from the proxy's URL.
-    pub(crate) fn gets_password_for(&self, destination: &Url) -> bool {
-        (self.route)(destination).is_some_and(|proxy| proxy.password().is_some())
+    /// Runs `request`, which is for `destination`, unless it would send a refused password.
+    pub async fn send<T, E: Error + From<RefusedPassword> + 'static>(
+        &self,
+        destination: &Url,
+        request: impl Future<Output = Result<T, E>>,
+        status_of: fn(&T) -> StatusCode,
+    ) -> Result<T, E> {
+        let proxy = (self.route)(destination);
+        let sends_password =
+            proxy.is_some_and(|proxy| self.has_login || proxy.password().is_some());
+        if sends_password { self.check.send(request, status_of).await } else { request.await }
     }
 
     /// Reads a person's proxy from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. As in Go, this

@@ -6,4 +6,5 @@ pub mod clock;
 pub mod credential_file;
 pub mod egress;
 pub mod json_object;
+mod proxy_check;
 pub mod retry_after;

@@ -70,7 +70,7 @@ impl Obstacle {
                     _ => foreign(&host, *kind == RequestKind::Token),
                 })
             }
-            RegistryError::ProxyRefusedPassword => Some(Self::RefusedProxyPassword),
+            RegistryError::ProxyRefusedPassword(_) => Some(Self::RefusedProxyPassword),
             RegistryError::Throttled { is_anonymous, .. } if are_pulls_used_up(error) => {
                 let registry = image.registry().to_owned();
                 Some(Self::UsedUpPulls { registry, is_anonymous: *is_anonymous })
