@@ -181,7 +181,7 @@ async fn a_lent_image_is_explained_updated_and_left_like_any_other() -> Result<(
     let status = story.plugin("status web").await?;
     ensure!(status.contains("owner: belay-operator (lent to Helm"), "{status}");
     let owners = story.plugin("owners deploy/web --path image --expect belay-operator").await?;
-    ensure!(owners.contains("lent by belay-operator") && !owners.contains("nested"), "{owners}");
+    ensure!(owners.contains("lent to Helm") && !owners.contains("nested"), "{owners}");
     let doctor = story.plugin("doctor web").await?;
     ensure!(doctor.contains("is lent to Helm") && !doctor.contains("overwritten"), "{doctor}");
 

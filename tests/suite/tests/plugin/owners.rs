@@ -49,7 +49,7 @@ async fn a_field_a_summary_and_blame_agree_on_a_live_object() -> Result<()> {
     let blame = run(&["owners", "deployment/web", "--blame"]).await.ok()?;
     let line = blame.lines().find(|line| line.contains("image:") && line.contains("web:1.1.0"));
     has(line.unwrap_or_default(), &[OPERATOR, " A "])?;
-    has(&blame, &["# no owner: an API default"])?;
+    has(&blame, &["# no owner"])?;
 
     let met = run(&["owners", "web", "--path", "image", "--expect", "belay-operator/Apply"]).await;
     ensure!(met.exit == Exit::Done, "{met:?}");

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::{
     args::OwnersArgs,
     field::{format_on_one_line, is_unowned_replicas},
+    loan::LENT,
     object::OwnedObject,
 };
 use crate::{
@@ -176,22 +177,29 @@ impl Walk<'_> {
     fn add_parent(&mut self, path: &FieldPath, key: &str) {
         let answer = self.object.ownership.at(path);
         // A parent field often has no owner, so show the owners of its children.
-        let entries = if answer.owners.is_empty() {
+        let mut entries = if answer.owners.is_empty() {
             answer.below.clone()
         } else {
             answer.owners.iter().map(|owner| owner.entry).collect()
         };
+        entries.retain(|entry| !self.object.is_loan(*entry));
         let comment = if is_unowned_replicas(&answer) { UNOWNED_REPLICAS } else { "" };
         self.lines.push(BlameLine { owner: gutter_for(entries), text: key.to_owned(), comment });
     }
 
     fn add_leaf(&mut self, path: &FieldPath, text: String) {
         let answer = self.object.ownership.at(path);
-        let entries = answer.owners.iter().map(|owner| owner.entry).collect();
-        let comment = if is_unowned_replicas(&answer) {
+        let owners = answer.owners.iter().map(|owner| owner.entry);
+        let lender_to = |owner| self.object.lender_to(owner, path);
+        let is_lent = owners.clone().any(|owner| lender_to(owner).is_some());
+        let entries = owners.map(|owner| lender_to(owner).unwrap_or(owner)).collect();
+
+        let comment = if is_lent {
+            LENT
+        } else if is_unowned_replicas(&answer) {
             UNOWNED_REPLICAS
         } else if answer.state == State::Unowned {
-            "no owner: an API default, or released"
+            "no owner"
         } else {
             ""
         };

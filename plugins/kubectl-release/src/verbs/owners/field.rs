@@ -5,16 +5,16 @@ use belay_engine::annotations::{is_gitops, is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
 };
-use belay_render_rules::loan::{Loan, is_borrower};
+use belay_render_rules::loan::is_borrower;
 use belay_render_rules::replicas::{self, Autoscaler};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{args::OwnersArgs, object::OwnedObject};
+use super::{args::OwnersArgs, loan::LENT, object::OwnedObject};
 use crate::{
     Error, Session,
     facts::age,
-    print::{Line, Paint, Table, object::REPORT_VERSION},
+    print::{Line, Paint, Table, object::REPORT_VERSION, table::Shrink},
 };
 
 /// Returns the path of the pod spec in an object of this kind.
@@ -116,27 +116,30 @@ pub(super) fn print(
         }
         print_partial_owners("Owners of a parent field only", &answer.parents, session)?;
         // The operator's claim on a lent image looks like a nested field.
-        if find_loan(object, answer).is_none() {
+        if object.loan_at(&answer.path).is_none() {
             print_partial_owners("Owners of nested fields only", &answer.below, session)?;
         }
     }
     Ok(())
 }
 
-fn find_loan<'a>(object: &'a OwnedObject, answer: &Answer<'_>) -> Option<Loan<'a>> {
-    Loan::find(&object.ownership, &answer.path, answer.value?.as_str()?)
-}
-
 fn owners_table(object: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>) -> Table {
     let mut table = Table::new(&["OWNER", "OPERATION", "SUBRESOURCE", "ENTRY WRITTEN", "NOTE"]);
+    if let Some(columns) = session.out.columns() {
+        table.fit(columns, &[Shrink::Remove("ENTRY WRITTEN"), Shrink::Remove("SUBRESOURCE")]);
+    }
+
     for owner in &answer.owners {
-        let entry = owner.entry;
+        let (entry, note) = match object.lender_to(owner.entry, &answer.path) {
+            Some(lender) => (lender, format!("{LENT}, so that it can undo its last upgrade")),
+            None => (owner.entry, describe_owner(object, answer, owner)),
+        };
         table.push_row([
             Line::styled(Paint::manager(entry.manager()), entry.manager()),
             entry.operation().as_str().into(),
             entry.subresource().into(),
             format_entry_time(entry.time(), session).into(),
-            describe_owner(object, answer, owner).into(),
+            note.into(),
         ]);
     }
     table
@@ -205,14 +208,6 @@ fn format_entry_time(time: Option<Timestamp>, session: &Session<'_>) -> String {
 
 /// Returns the NOTE column for an owner.
 fn describe_owner(object: &OwnedObject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
-    if is_borrower(owner.entry.identity())
-        && let Some(loan) = find_loan(object, answer)
-    {
-        return format!(
-            "expected: lent by {}, so that Helm can undo its last upgrade",
-            loan.lender.manager()
-        );
-    }
     if let Some(note) = &owner.note {
         return note.to_string();
     }
@@ -300,7 +295,8 @@ pub(super) fn check_expected_owner(
             // An image that is lent to Helm is still the operator's.
             Expectation::Differs { unexpected, .. }
                 if unexpected.iter().all(is_borrower)
-                    && find_loan(object, answer)
+                    && object
+                        .loan_at(&answer.path)
                         .is_some_and(|loan| expected.is(loan.lender.identity())) =>
             {
                 continue;

@@ -5,6 +5,7 @@ mod blame;
 mod discover;
 mod field;
 mod load;
+mod loan;
 mod object;
 mod summary;
 

@@ -5,11 +5,11 @@ use belay_engine::annotations::is_gitops;
 use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Literal, Operation};
 use serde_json::{Value, json};
 
-use super::{args::OwnersArgs, object::OwnedObject};
+use super::{args::OwnersArgs, loan, object::OwnedObject};
 use crate::{
     Error, Session,
     facts::age,
-    print::{Line, Paint, Table, object::REPORT_VERSION},
+    print::{Line, Paint, Table, object::REPORT_VERSION, table::Shrink},
 };
 
 /// The maximum number of items in the WRITES column.
@@ -17,6 +17,15 @@ const MAX_SUMMARY_ITEMS: usize = 4;
 
 /// The most fields of a container that are named. With more, it is shown as `NAME.*`.
 const MAX_CONTAINER_FIELDS: usize = 3;
+
+/// The order in which columns shrink on a narrow terminal.
+const SHRINK_STEPS: &[Shrink] = &[
+    Shrink::Remove("FIELDS"),
+    Shrink::Remove("LAST ENTRY"),
+    Shrink::Remove("SUB"),
+    Shrink::Remove("OP"),
+    Shrink::Cut("WRITES", 20),
+];
 
 /// Prints the summary as a table.
 pub(super) fn print(
@@ -33,7 +42,13 @@ pub(super) fn print(
     let uses_absolute_time = session.global.style.absolute_time;
     let columns = ["MANAGER", "OP", "SUB", "FIELDS", "WRITES", "LAST ENTRY", "LOOKS LIKE"];
     let mut table = Table::new(&columns).with_headers(!args.no_headers).with_whole_commits(true);
-    for entry in object.ownership.entries() {
+    if let Some(columns) = session.out.columns() {
+        table.fit(columns, SHRINK_STEPS);
+    }
+
+    let (loans, entries): (Vec<_>, Vec<_>) =
+        object.ownership.entries().partition(|entry| object.is_loan(*entry));
+    for entry in entries {
         let time = match entry.time() {
             None => String::new(),
             Some(time) if uses_absolute_time => time.to_string(),
@@ -49,7 +64,12 @@ pub(super) fn print(
             guess_tool(&entry).into(),
         ]);
     }
-    Ok(table.print(session.out)?)
+    table.print(session.out)?;
+
+    if !loans.is_empty() {
+        session.out.print_note(loan::EXPLANATION)?;
+    }
+    Ok(())
 }
 
 /// Builds the JSON and YAML output.
@@ -174,6 +194,7 @@ pub(crate) fn guess_tool(entry: &Entry<'_>) -> &'static str {
         ("helm", _) if entry.time().is_none() => "an image that belay has lent to Helm",
         ("helm", _) => "Helm (client-side)",
         (IMAGE_FIELD_MANAGER, _) => "Belay's operator",
+        ("belay", _) => "Belay's post-renderer",
         (PLUGIN_FIELD_MANAGER, _) => "kubectl release",
         ("kube-controller-manager", "scale") => "autoscaler (HPA)",
         ("kube-controller-manager", "status") => "workload controller",
