@@ -77,10 +77,10 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         && let Some(used) = main_image(&uses)
     {
         let steps = steps.insert(Steps::new(used, answers.advice(used, now), &prefix, &cluster));
-        if steps.exist() {
+        if steps.may_exist() {
             let (needs, obstacle) = Box::pin(registries.find_needs(&cluster, used, &uses)).await;
             answers.obstacles.extend(obstacle);
-            Box::pin(steps.fit_to_cluster(&needs)).await;
+            Box::pin(steps.fit_to_cluster(&needs, proxy.is_some())).await;
         }
     }
 

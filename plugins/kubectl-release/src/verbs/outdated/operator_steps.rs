@@ -161,8 +161,8 @@ impl OperatorSteps<'_> {
         if let Some(file) = authority {
             lines.push(format!("  caSecret: {{name: {AUTHORITY_SECRET}}}"));
             sentences.push(format!(
-                "That Secret must be in Belay's namespace, and have the certificates of {} under \
-                 the key ca.crt.",
+                "The Secret {AUTHORITY_SECRET} must be in Belay's namespace, and have the \
+                 certificates of {} under the key ca.crt.",
                 file.display()
             ));
         }

@@ -9,7 +9,7 @@ use crate::{
     connect::Cluster,
     facts::{
         outdated::{Advice, ImageUse, RegistryNeeds, Support},
-        setup::applied::pipe_through_belay,
+        setup::{OperatorDeployment, applied::pipe_through_belay},
         values::{
             chart,
             running::{RunningContainer, values_that_keep},
@@ -28,6 +28,10 @@ const SOURCE_KEYS: [AnnotationKey; 7] = [
     AnnotationKey::Image,
     AnnotationKey::Container,
 ];
+
+const PROXY_REMARK: &str = "This command uses a proxy. If the cluster needs one too, set proxy.url \
+    and registry.allow in Belay's values. Otherwise, a registry with a private address needs \
+    allowHosts.";
 
 #[derive(Clone)]
 pub(super) struct Step {
@@ -83,12 +87,12 @@ impl<'a> Steps<'a> {
         }
     }
 
-    pub(super) fn exist(&self) -> bool {
-        self.describe_why_no_steps().is_none()
+    pub(super) fn may_exist(&self) -> bool {
+        self.used.support == Support::Followed || self.describe_why_no_steps().is_none()
     }
 
     /// Reads the operator's settings and the Helm release. The steps say what could not be read.
-    pub(super) async fn fit_to_cluster(&mut self, needs: &RegistryNeeds) {
+    pub(super) async fn fit_to_cluster(&mut self, needs: &RegistryNeeds, has_proxy: bool) {
         let Self { used, prefix, cluster, .. } = *self;
         self.are_needs_known = needs.is_complete;
 
@@ -96,6 +100,11 @@ impl<'a> Steps<'a> {
         let access = cluster.read_operator_access(&used.namespace, prefix, needs).await;
         self.for_operator = steps.build(access.as_ref());
         self.is_operator_known = access.is_some();
+
+        let operator = access.as_ref().map(|access| OperatorDeployment(&access.deployment));
+        if has_proxy && !operator.is_some_and(|operator| operator.has_option("proxy")) {
+            self.advice.remarks.push(PROXY_REMARK.to_owned());
+        }
 
         if let Some(release) = &used.setup.helm_release
             && let Ok((record, chart)) = cluster.read_chart(release).await
@@ -141,6 +150,8 @@ impl<'a> Steps<'a> {
                  the same releases. Then give both the same annotations, and the same {}.",
                 self.prefix.key(AnnotationKey::Group)
             )),
+            // Without the operator's settings, nothing shows that it lacks anything.
+            Support::Followed if self.is_operator_known && !self.for_operator.is_empty() => None,
             Support::Followed => {
                 let status = self.cluster.kubectl("release status");
                 Some(format!("Belay already follows {workload}. See `{status}`"))
@@ -188,10 +199,10 @@ impl<'a> Steps<'a> {
 
     fn steps(&self) -> Vec<Step> {
         let mut steps = self.for_operator.clone();
-        if self.advice.is_manual() {
-            steps.extend(self.steps_for_commits());
-        } else {
-            steps.extend(self.steps_for_versions());
+        match self.used.support {
+            Support::Followed => {}
+            Support::Observed if !self.advice.is_manual() => steps.extend(self.end_of_observing()),
+            _ => steps.extend(self.first_settings()),
         }
 
         let mut check = format!("release outdated {} --check", self.used.workload());
@@ -203,20 +214,10 @@ impl<'a> Steps<'a> {
         steps
     }
 
-    fn steps_for_versions(&self) -> Vec<Step> {
+    fn end_of_observing(&self) -> Vec<Step> {
         let setup = &self.used.setup;
         let is_in_chart = |key| setup.helm_release.is_some() && setup.in_chart.contains(&key);
-        let mut steps = Vec::new();
-        if self.used.support != Support::Observed {
-            let mode = (AnnotationKey::Mode, "observe".to_owned());
-            let annotate = self.annotate([&mode].into_iter().chain(&self.advice.settings));
-            let status = self.cluster.kubectl(format!("release status {}", self.target()));
-            steps.push(Step::new(
-                "See what Belay would deploy. In the mode observe, it changes nothing:",
-                [annotate, self.wait_for_target(), status],
-            ));
-        }
-        steps.extend(self.adoption([]));
+        let mut steps = Vec::from_iter(self.adoption([]));
 
         let end_of_mode = self.remove([AnnotationKey::Mode]);
         match &setup.helm_release {
@@ -251,8 +252,7 @@ impl<'a> Steps<'a> {
         steps
     }
 
-    /// The mode `manual` deploys nothing by itself, so there is nothing to observe first.
-    fn steps_for_commits(&self) -> Vec<Step> {
+    fn first_settings(&self) -> Vec<Step> {
         let setup = &self.used.setup;
         let mut steps = Vec::new();
         if let Some(release) = &setup.helm_release {
@@ -260,7 +260,10 @@ impl<'a> Steps<'a> {
                 let keys = [AnnotationKey::Mode, AnnotationKey::Repo, AnnotationKey::Range];
                 steps.push(Step::new("End the mode observe:", [self.remove(keys)]));
             }
-            steps.extend([self.values(), self.upgrade(release)]);
+            if self.advice.is_manual() || !setup.in_chart.contains(&AnnotationKey::Repo) {
+                steps.push(self.values());
+            }
+            steps.push(self.upgrade(release));
         } else {
             steps.push(Step::new(
                 "Annotate the workload. If a file describes it, add the annotations there too:",
