@@ -97,6 +97,25 @@ async fn needs_keda_the_operator_changes_only_the_listed_namespaces() -> Result<
 }
 
 #[tokio::test]
+async fn needs_keda_the_readmes_commands_do_what_it_promises() -> Result<()> {
+    let readme = fs::read_to_string(top("README.md"))?;
+    let rest_of_block = |start: &'static str| {
+        let rest = &readme[readme.find(start).context(start)?..];
+        rest.split("\n```").next().context(start)
+    };
+    let text = read(&["readme"])?
+        .replace("SETTINGS", rest_of_block("podAnnotations:")?)
+        .replace("INSTALL", &rest_of_block("helm install belay")?.replace('\n', "\n> "))
+        .replace("CONFLICT", rest_of_block("Error: UPGRADE FAILED")?)
+        .replace("CURE", rest_of_block("$ helm upgrade")?);
+
+    let private = PrivateCluster::start(Options::default()).await?;
+    let _keda = Keda::start(private.cluster).await?;
+    let bed = Bed::empty(private.cluster).await?;
+    bed.play_with("readme", &text, Major::Four, "").await.map(drop).with_context(|| bed.trouble())
+}
+
+#[tokio::test]
 async fn outdated_works_without_belay_and_says_what_it_cannot_know() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = Bed::with_private_images_of("logins-4", private.cluster).await?;
