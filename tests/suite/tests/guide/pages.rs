@@ -58,7 +58,9 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
 #[tokio::test]
 async fn the_tutorial_leads_from_an_empty_cluster_to_an_update() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
-    Bed::with_private_images_of("tutorial", private.cluster).await?.play("tutorial").await
+    let bed = Bed::empty(private.cluster).await?;
+    let text = read_page("tutorial")?.replace("stefanprodan", "acme").replace("podinfo", "web");
+    bed.play_with("tutorial", &text, Major::Four, "").await.map(drop).with_context(|| bed.trouble())
 }
 
 #[tokio::test]
