@@ -1,0 +1,165 @@
+//! Checks a rollback to a revision that has another image than the running one.
+//!
+//! A rollback to a revision with an older image conflicts with the operator, unless `belay` lends
+//! that image to Helm. Where it cannot, it names the flag that the rollback needs. It lends no
+//! other field, so a conflict on one of those only gets a hint.
+
+use belay_api::annotations::AnnotationKey;
+use belay_render_rules::{
+    FetchError, history::PreviousObject, jobs, kept::KeptImage, review::skew::Advice, rollback,
+};
+use belay_workload::WorkloadKind;
+use serde_json::json;
+
+use super::{AvoidedFailure, RollbackCheck};
+use crate::{
+    cluster::{FetchedObject, ObjectRef, WorkloadKey},
+    program::read::Connection,
+    report::Report,
+};
+
+/// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
+const ROLLBACK_CHECK_MANAGER: &str = "belay-rollback-check";
+
+impl RollbackCheck<'_> {
+    /// Whether the API server accepts a dry run of the image that the revision has in place of a
+    /// kept one. Returns `None` if there is nothing to try it on.
+    fn try_stored_image(
+        &self,
+        previous: PreviousObject<'_>,
+        kept: &KeptImage,
+    ) -> Option<Result<bool, FetchError>> {
+        let reference = ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
+        let live = self.reader.read_objects(self.run.observed, &[reference]).pop();
+        let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return None };
+        let Connection { cluster, runtime } = self.reader.connection.as_ref()?;
+        let kind: WorkloadKind = reference.kind.parse().ok()?;
+        let images = jobs::images(previous.object());
+        let stored = images.iter().find(|image| image.container == kept.container)?;
+
+        let pod = json!({ stored.list: [{ "name": stored.container, "image": stored.image }] });
+        let mut object = kind.with_pod_spec(pod);
+        object["apiVersion"] = reference.api_version.into();
+        object["kind"] = reference.kind.into();
+        object["metadata"] = json!({ "name": reference.name });
+        Some(runtime.block_on(cluster.accepts(&path, &object, ROLLBACK_CHECK_MANAGER)))
+    }
+
+    /// Finds a kept image for which the revision has another one.
+    fn find_outdated_image(&self, previous: PreviousObject<'_>) -> Option<&KeptImage> {
+        let ObjectRef { kind, namespace, name, .. } =
+            ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
+        let workload = format!("{kind} {namespace}/{name}");
+        let images = jobs::images(previous.object());
+        self.decisions.kept.iter().find(|kept| {
+            kept.workload_name() == workload
+                && images
+                    .iter()
+                    .any(|stored| stored.container == kept.container && stored.image != kept.live)
+        })
+    }
+
+    /// Warns of an outdated image in the revision, unless Helm can write it and the operator then
+    /// repairs that.
+    pub(super) fn check_outdated_image(
+        &self,
+        previous: PreviousObject<'_>,
+        report: &mut Report,
+    ) -> Option<AvoidedFailure> {
+        let outdated = self.find_outdated_image(previous)?;
+        let annotations = &previous.object()["metadata"]["annotations"];
+        let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
+        // The operator puts the running version back only on a workload that it follows, either
+        // after this upgrade or with the annotations that the rollback restores.
+        let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
+        if self.rolls_back_on_failure() && !is_repaired {
+            let harm =
+                "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)";
+            report.warn([describe_automatic_rollback(previous, outdated, harm)]);
+            return None;
+        }
+
+        let mut avoided = None;
+        if let Some(workload) = self.find_conflict(previous) {
+            let advice = self.describe_conflict(previous, outdated)?;
+            if self.lent_images(previous).is_empty() {
+                report.advise(advice);
+                return None;
+            }
+            avoided =
+                Some(AvoidedFailure { workload: workload.clone(), advice, stops_upgrade: false });
+        }
+
+        if self.rolls_back_on_failure() {
+            self.check_admission(previous, outdated, report);
+        }
+        avoided
+    }
+
+    /// Returns the workload if the rollback, with this run's flags, would conflict on its image.
+    fn find_conflict(&self, previous: PreviousObject<'_>) -> Option<&WorkloadKey> {
+        if self.run.settings.force_conflicts || !self.applies_server_side(previous.record()) {
+            return None;
+        }
+
+        let pod = self.pod_of(previous)?;
+        let conflicts = pod.rollback_conflicts(self.run, previous);
+        if conflicts.is_empty() { None } else { pod.workload.key.as_ref() }
+    }
+
+    /// Says how to get a rollback past the conflict.
+    fn describe_conflict(
+        &self,
+        previous: PreviousObject<'_>,
+        outdated: &KeptImage,
+    ) -> Option<Advice> {
+        if self.rolls_back_on_failure() {
+            let harm = "conflict and leave the new values live. Add --force-conflicts: the \
+                        rollback then works, and the operator puts the image right";
+            let sentence = describe_automatic_rollback(previous, outdated, harm);
+            return Some(Advice { is_harmful: true, sentence });
+        }
+
+        // Nobody would put back an image that Belay does not follow.
+        outdated.target.as_ref()?;
+        let sentence =
+            rollback::how_to_undo_despite_conflict(previous.record(), &self.run.settings);
+        Some(Advice { is_harmful: false, sentence })
+    }
+
+    /// Warns if the API server would refuse the outdated image in an automatic rollback.
+    fn check_admission(
+        &self,
+        previous: PreviousObject<'_>,
+        outdated: &KeptImage,
+        report: &mut Report,
+    ) {
+        match self.try_stored_image(previous, outdated) {
+            Some(Ok(false)) => {
+                let harm = "be refused by an admission policy, such as helmGuard=deny, and leave \
+                            the new values live. Install Belay's chart with helmGuard=keep, or \
+                            make this upgrade without --rollback-on-failure (--atomic)";
+                report.warn([describe_automatic_rollback(previous, outdated, harm)]);
+            }
+            Some(Err(FetchError::Forbidden(why))) => report.hint([format!(
+                "{}: belay could not check whether a rollback would work, because this account \
+                 lacks a permission: {why}",
+                outdated.workload_name()
+            )]),
+            _ => {}
+        }
+    }
+}
+
+fn describe_automatic_rollback(
+    previous: PreviousObject<'_>,
+    outdated: &KeptImage,
+    harm: &str,
+) -> String {
+    format!(
+        "Helm rolls back on failure, without belay: revision {} has another image for {}, so that \
+         rollback would {harm}",
+        previous.record().revision,
+        outdated.workload_name(),
+    )
+}
