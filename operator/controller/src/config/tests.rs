@@ -50,9 +50,10 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
     assert_eq!(config(words).unwrap().options.namespace.as_deref(), expected);
 }
 
-/// A credential can reveal too much to a namespace only if several namespaces share it.
+/// A credential can reveal too much to a namespace only if several namespaces share it. The rule
+/// also holds without one, so that a message can name all that is missing.
 #[rstest]
-#[case("", true)]
+#[case("", false)]
 #[case("--github-token-file /token", false)]
 #[case("--github-app-id 7 --github-app-key-file /key", false)]
 #[case("--github-app-id 7 --github-app-key-file /key --allow-repo shop=acme/*", true)]

@@ -117,7 +117,7 @@ fn a_failure_is_told_with_its_block_and_its_rollback() {
     assert!(events.iter().all(|event| event.cause.is_some()), "{events:?}");
     assert!(events[2].cause.as_ref().unwrap().starts_with("v1.1.0 failed: "));
     assert_eq!(events[1].cause, events[0].cause);
-    assert_eq!(events[1].next, "kubectl release history web -n shop");
+    assert_eq!(events[1].next, "kubectl release why web -n shop");
     case.annotate(AnnotationKey::Allow, "v1.1.0");
     assert_eq!(brief(&news(&mut case, DAY)), ["Succeeded v1.0.0 v1.1.0"]);
 }
@@ -329,7 +329,7 @@ fn a_stall_has_the_first_step_of_its_reason() {
 }
 
 #[rstest]
-#[case::nothing_waits(None, Some(PUBLISH.template()), "history web -n shop")]
+#[case::nothing_waits(None, Some(PUBLISH.template()), "why web -n shop")]
 #[case::a_newer_version_waits(Some("v2.0.0"), None, "approve web -n shop v2.0.0")]
 fn after_a_rollback_the_next_step_is_a_newer_version(
     #[case] waiting: Option<&str>,

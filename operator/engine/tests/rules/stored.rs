@@ -303,12 +303,18 @@ fn a_kept_log_still_explains_its_rollback() {
 #[test]
 fn a_stored_hash_still_matches_its_pod_template() {
     let mut case = sample!("e93a141").case("checkout");
-    let is_template =
-        |step: &Step| matches!(step, Step::Annotate { key: AnnotationKey::HealthyTemplate, .. });
-    assert!(!case.settle(DAY).iter().any(is_template));
+    let hashes = |case: &mut Case| -> Vec<serde_json::Value> {
+        let annotations = case.releases().iter().flat_map(|release| &release.metadata.annotations);
+        let templates = annotations.filter_map(|all| all.get("belay.dev/healthy-template"));
+        templates.map(|text| text.parse::<serde_json::Value>().unwrap()["hash"].take()).collect()
+    };
+    let stored = hashes(&mut case);
+    case.settle(DAY);
+    assert_eq!(hashes(&mut case), stored);
 
     case.workload().template_hash = Some("another".to_owned());
-    assert!(case.settle(DAY).iter().any(is_template));
+    case.settle(DAY);
+    assert_ne!(hashes(&mut case), stored);
 }
 
 #[test]

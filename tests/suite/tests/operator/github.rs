@@ -3,7 +3,7 @@
 use anyhow::Result;
 use belay_api::{
     gates::{ForgeBudget, WaitReason},
-    target::{Gate, StalledReason},
+    target::StalledReason,
 };
 use belay_operator::config::AllowRules;
 use belay_suite::operator::{Bed, Wiring, condition};
@@ -11,7 +11,7 @@ use belay_testkit::github::{LimitSettings, Matching, Reply, Rights, Times};
 use rstest::rstest;
 
 use crate::support::{
-    REPO, following_to, gated, polls, roll, stalled, target, wait_for_event, wait_for_target,
+    REPO, following_to, polls, roll, stalled, target, wait_for_event, wait_for_target,
     wait_until_unstalled,
 };
 

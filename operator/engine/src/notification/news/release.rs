@@ -228,7 +228,8 @@ impl NotifiedTarget<'_> {
         if let Some(undone) = self.accepted_since(after, replaced) {
             let event = self.event(EventKind::Restored, Some(undone), Some(tag(after)), active);
             let cause = clip_cause(&format!("Helm has undone its upgrade to {undone}"));
-            return Some(Event { cause, ..event });
+            let next = self.command_for_details(EventKind::RolledBack);
+            return Some(Event { cause, next, ..event });
         }
         if cause == Began::Undone {
             return None;

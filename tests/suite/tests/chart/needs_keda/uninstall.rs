@@ -12,7 +12,7 @@ use belay_suite::{
 };
 use belay_testkit::{
     Cluster,
-    cluster::{FIELD_MANAGER, Options},
+    cluster::{FIELD_MANAGER, Options, PrivateCluster},
     objects,
     operator::{HostedOperator, Installation, chart},
     wait,
