@@ -31,7 +31,7 @@ impl Load {
             light_executables: cores + 1,
             heavy_executables: cores.min(2),
             tests: 3 * cores,
-            private_clusters: cores,
+            private_clusters: cores + 1,
             busy_cases: cores,
             waiting_cases: 4 * cores,
         }

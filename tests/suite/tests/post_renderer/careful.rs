@@ -56,27 +56,24 @@ const FLAGS: [&str; 3] = [
 ];
 
 /// Each change with what `belay` does under each of `FLAGS`: without a hook, with a hook after
-/// 0.4.0, and with a hook after 0.5.0. The programs of those versions gave the earlier results.
+/// 0.4.0, and with a hook after 0.5.0.
 ///
-/// | sign | that version | today |
-/// | --- | --- | --- |
-/// | `.` | passed | passes |
-/// | `+` | refused | passes |
-/// | `x` | refused | refuses |
-/// | `w` | passed | warns of the chart's older version |
+/// - `.` passes.
+/// - `x` is refused, because Helm's rollback would lack an image. 0.5.0 refused it too.
+/// - `w` is refused by `--strict`, because the renamed workload would start at an older version.
 const CHANGES: [([&str; 3], &str); 12] = [
     (["...", "...", "..."], "--set=tag=2.0.0 --post-renderer-args=--accept-image"),
-    (["...", "...", "..."], "--set=removed=mailer"),
-    (["...", "...", "..."], "--set=noInit=true"),
-    (["...", "...", "..."], "--set=worker=sender"),
-    (["...", "...", "..."], "--set=container=main"),
+    ([".xx", "...", ".xx"], "--set=removed=mailer"),
+    ([".xx", "...", ".xx"], "--set=noInit=true"),
+    (["wxx", "w.w", "wxx"], "--set=worker=sender"),
+    ([".xx", "...", ".xx"], "--set=container=main"),
     (["...", "...", "..."], "--set=fixed=true --force-conflicts"),
     (["...", "...", "..."], "--set=stopped=true --force-conflicts"),
     (["...", "...", "..."], "--set=removed=cache"),
-    (["...", "...", "..."], "--set=waits=true"),
-    (["...", "...", "..."], "--set=unfollowed=true --force-conflicts"),
-    (["...", "...", "..."], "--server-side=false"),
-    (["...", "...", "..."], "--server-side=false --force-replace"),
+    (["..x", "...", "..x"], "--set=waits=true"),
+    ([".xx", "...", ".xx"], "--set=unfollowed=true --force-conflicts"),
+    ([".xx", "...", ".xx"], "--server-side=false"),
+    ([".xx", "...", ".xx"], "--server-side=false --force-replace"),
 ];
 
 const SCALE: &str = r#"patch deployment/cache --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#;
