@@ -22,7 +22,6 @@ use belay_engine::{
     judge::Comparison,
     migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
-    plan::Step,
     selection::{Pin, Versions},
 };
 use belay_workload::UpgradeMark;
@@ -303,10 +302,10 @@ fn a_kept_log_still_explains_its_rollback() {
 #[test]
 fn a_stored_hash_still_matches_its_pod_template() {
     let mut case = sample!("e93a141").case("checkout");
-    let hashes = |case: &mut Case| -> Vec<serde_json::Value> {
+    let hashes = |case: &mut Case| -> Vec<Value> {
         let annotations = case.releases().iter().flat_map(|release| &release.metadata.annotations);
         let templates = annotations.filter_map(|all| all.get("belay.dev/healthy-template"));
-        templates.map(|text| text.parse::<serde_json::Value>().unwrap()["hash"].take()).collect()
+        templates.map(|text| text.parse::<Value>().unwrap()["hash"].take()).collect()
     };
     let stored = hashes(&mut case);
     case.settle(DAY);

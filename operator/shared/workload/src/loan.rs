@@ -11,7 +11,7 @@
 //!   update, or once a rollback has applied its manifest, which ends the loan.
 //!
 //! An upgrade with `--accept-image` gets a loan too, so that Helm can return to a revision without
-//! an image. The accepted image then stays without an owner, and the claim names the one to restore.
+//! an image. The accepted image then stays without an owner, and the claim names the earlier one.
 
 use belay_ownership::{Element, Entry, FieldPath, Identity, Literal, Operation, Ownership};
 

@@ -238,6 +238,7 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
         // `helm upgrade --reuse-values` from the first chart lacks these.
         let is_later = [
             "/allowDeployments",
+            "/writeNamespaces",
             "/analysis",
             "/failureLogs",
             "/migrations",

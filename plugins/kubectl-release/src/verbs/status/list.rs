@@ -160,7 +160,7 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
     notes
 }
 
-/// Describes the pod that keeps a rollout from succeeding, for which STATUS says only `Progressing`.
+/// Describes the pod that keeps a rollout from succeeding, while STATUS says only `Progressing`.
 fn describe_failing_rollout(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
     let status = listed.status()?;
     let progress = summary.progressing.as_ref()?;

@@ -204,7 +204,7 @@ async fn an_uninstall_without_keda_has_no_pause_to_end() -> Result<()> {
     let (output, uninstalled) = tokio::try_join!(job, uninstall)?;
     uninstalled.ok()?;
     ensure!(output.stdout.is_empty(), "{}", said(&output));
-    ensure!(left(cluster.admin()?, "default").await?.is_empty());
+    ensure!(left(&cluster.admin()?, "default").await?.is_empty());
     Ok(())
 }
 
