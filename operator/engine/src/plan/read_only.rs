@@ -6,8 +6,8 @@
 use belay_api::{annotations::AnnotationKey, reasons::Rejection, target::Note};
 
 use super::{
-    Plan, StageOutcome,
-    common::rollback_status::RollbackEnd,
+    Plan, StageOutcome, Step,
+    common::{analysis::Deployer, policy::Readiness, rollback_status::RollbackEnd},
     decide,
     findings::{Findings, Stall},
     pause, report,
@@ -29,16 +29,28 @@ pub(super) fn plan(target: &Target<'_>, why: &str) -> Plan {
         findings.stall(Stall::LeftUnfinished, message);
     }
 
-    // Otherwise a person's Rollback would start whenever somebody lists the namespace.
-    let mut pending = target.history.pending_rollbacks();
-    let outcome = match pending.find(|rollback| !has_started(rollback) && !is_system(rollback)) {
-        Some(rollback) => {
-            let end = RollbackEnd::rejected(Rejection::NotAllowed).with_detail(why);
-            StageOutcome::Write(target.history.end_rollback(rollback, &end, &mut findings))
-        }
-        None => StageOutcome::Idle,
-    };
+    let step = reject_rollback(target, why, &mut findings).or_else(|| update_policy(target, why));
+    let outcome = step.map_or(StageOutcome::Idle, StageOutcome::Write);
     report::report(target, &Rollout::default(), outcome, findings)
+}
+
+/// A person's Rollback would otherwise start whenever somebody lists the namespace.
+fn reject_rollback(target: &Target<'_>, why: &str, findings: &mut Findings) -> Option<Step> {
+    let mut pending = target.history.pending_rollbacks();
+    let rollback = pending.find(|rollback| !has_started(rollback) && !is_system(rollback))?;
+    let end = RollbackEnd::rejected(Rejection::NotAllowed).with_detail(why);
+    Some(target.history.end_rollback(rollback, &end, findings))
+}
+
+/// Keeps a policy's status from promising a rollback.
+fn update_policy(target: &Target<'_>, why: &str) -> Option<Step> {
+    let steps = target.history.policy_steps(
+        &target.observed.automation,
+        Deployer::Belay(target.workload),
+        |_| None,
+        |_| Readiness::Unable(why.to_owned()),
+    );
+    steps.status
 }
 
 /// Advises handing the image back to Helm, if Belay has updated it.

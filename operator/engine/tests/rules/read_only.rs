@@ -9,6 +9,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use crate::{
+    availability::on_unavailable,
     case::{Case, DAY, Fate, HOUR, image},
     drivers::asked,
     pause::rolling,
@@ -88,4 +89,14 @@ fn no_driver_runs(#[values(Driver::Github, Driver::Argocd)] driver: Driver) {
     case.work(HOUR);
     assert!(case.rollback("back").status.unwrap().message.unwrap().contains(ADVICE));
     assert_eq!(case.outside.requests, []);
+}
+
+#[test]
+fn a_policy_says_that_it_cannot_roll_back() {
+    let mut case = Case::new();
+    case.add_policy(&on_unavailable());
+    list(&mut case, "billing");
+    case.work(0);
+    let status = case.observed.automation.policies[0].status.as_ref().unwrap();
+    assert!(status.conditions.iter().any(|condition| condition.message.contains(ADVICE)));
 }

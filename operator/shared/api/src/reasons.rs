@@ -395,7 +395,7 @@ named_values! {
         /// while the trigger is met. The policy rolls back once you correct the cause.
         CannotRollBack = "CannotRollBack" => [
             Advice("correct the policy's `rollbackTemplate`, or ask the cluster admin to allow \
-                    its driver")
+                    what the message names")
         ],
     }
 }

@@ -151,6 +151,7 @@ impl WhyReport {
         }
         if snapshot.outage().is_none() {
             self.next_steps.extend(next_steps(rows, snapshot, session));
+            self.next_steps.dedup();
         }
     }
 
