@@ -241,3 +241,15 @@ fn a_slow_rollout_with_recreate_raises_no_alarm() {
     case.set_available(true);
     assert_eq!(news(&mut case, HOUR), []);
 }
+
+#[test]
+fn a_pod_on_a_lost_node_is_no_rollout_with_recreate() {
+    let mut case = baked();
+    case.workload().rollout.recreates = true;
+    let pod = json!({
+        "name": "web-0", "isNew": true, "created": at(0), "ready": false, "disrupted": true,
+    });
+    case.observed.pods = Fact::known(vec![from_value(pod).unwrap()], at(case.now));
+    case.set_available(false);
+    assert_eq!(brief(&news(&mut case, 60)), ["Unavailable v1.0.0 v1.1.0"]);
+}

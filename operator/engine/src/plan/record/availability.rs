@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     history::{condition, is_unavailable},
-    judge::{RolloutState, health, pods::new_pods},
+    judge::{RolloutState, health},
     plan::{
         Step,
         common::objects::{put_condition, update_release},
@@ -189,7 +189,7 @@ fn awaits_new_pods(target: &Target<'_>) -> bool {
     let facts = &target.workload.rollout;
     let stops_old_pods = facts.rolls_with_downtime()
         && facts.replica_failure.is_none()
-        && target.pods().is_some_and(|pods| new_pods(pods).next().is_none());
+        && target.pods().is_some_and(|pods| pods.iter().all(|pod| !pod.is_new));
     target.observed.limitations.pods_pending || stops_old_pods
 }
 
