@@ -42,7 +42,6 @@ pub struct OperatorOptions {
 impl OperatorOptions {
     pub(super) fn from_arguments(
         run: &Run,
-
         hosts: &HostPolicy,
         proxy: Option<Proxy>,
     ) -> Result<Self, ConfigError> {

@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{print::Icon, read::Snapshot};
 
+const NO_PROBLEM: &str = "no known problem";
 const WORKLOAD_UNKNOWN: &str = "unknown: the workload could not be read";
 
 /// How many of the versions that the settings rule out are named.
@@ -116,7 +117,7 @@ impl ChainInputs<'_> {
         let active_tag = active.map(tag);
         let title = match self.wanted_version() {
             Some(wanted) if cause.severity == Severity::Busy => {
-                return format!("{target} is moving to {wanted}.");
+                return format!("{target} {}.", self.describe_work(wanted, running));
             }
             Some(wanted) if !is_same_tag(wanted, running) && self.was_rolled_back(wanted) => {
                 format!("{target} {verb} {running}; it went back from {wanted}.")
@@ -125,9 +126,12 @@ impl ChainInputs<'_> {
                 let duration = self.duration_suffix(self.first_seen(wanted).or(state.since));
                 format!("{target} has not moved to {wanted}{duration}; it {verb} {running}.")
             }
+            _ if cause.origin == CauseOrigin::Pod => {
+                format!("{target} {verb} {running}, but a pod has a problem.")
+            }
             _ => {
                 let duration = self.duration_suffix(state.since);
-                format!("{target} {verb} {running} and is {}{duration}.", state.reason_text)
+                format!("{target} {verb} {running}, and has been {}{duration}.", state.reason_text)
             }
         };
 
@@ -135,6 +139,20 @@ impl ChainInputs<'_> {
             None => title,
             Some([]) => format!("{title} No pod is ready."),
             Some(serving) => format!("{title} Only pods of {} are ready.", serving.join(" and ")),
+        }
+    }
+
+    /// Says what Belay is doing while nothing is wrong.
+    fn describe_work(&self, wanted: &str, running: &str) -> String {
+        use ProgressingReason::{Baking, FirstSight, Restoring, Resuming, RollingBack};
+
+        let progress = self.diagnosis.state.progressing.as_ref();
+        match progress.and_then(|progress| progress.reason) {
+            Some(RollingBack | Restoring) => format!("is going back to {wanted}"),
+            Some(FirstSight | Resuming | Baking) => {
+                format!("runs {running}, and Belay is checking that its pods stay up")
+            }
+            _ => format!("is moving to {wanted}"),
         }
     }
 
@@ -246,14 +264,14 @@ impl ChainInputs<'_> {
             UpdateStep::Release => match &self.status.wanted {
                 Some(wanted) => {
                     let version = wanted.tag.as_deref().or(wanted.image.as_deref()).unwrap_or("-");
-                    format!("wants {version}, not held or blocked")
+                    format!("{version} is the version that should run")
                 }
-                None => "not held or blocked".to_owned(),
+                None => NO_PROBLEM.to_owned(),
             },
             UpdateStep::Image => {
                 match self.status.current.as_ref().and_then(|current| current.digest.as_deref()) {
-                    Some(digest) => format!("found, {}", shorten_digest(digest)),
-                    None => "no known problem".to_owned(),
+                    Some(digest) => format!("it exists, as {}", shorten_digest(digest)),
+                    None => NO_PROBLEM.to_owned(),
                 }
             }
             UpdateStep::Apply => self.describe_owners(),
@@ -278,7 +296,7 @@ impl ChainInputs<'_> {
         }
     }
 
-    /// For example `selected v1.9.3 (GitHub acme/web, range ^1.9; v2.0.0 is outside the range)`.
+    /// For example `found v1.9.3 (GitHub acme/web, range ^1.9; v2.0.0 is outside the range)`.
     fn describe_selection(&self) -> String {
         if self.is_manual() {
             return MANUAL_SOURCE.to_owned();
@@ -292,7 +310,10 @@ impl ChainInputs<'_> {
         }
 
         match selected_candidate(self.status) {
-            Some(candidate) => format!("selected {} ({details})", candidate.tag),
+            Some(candidate) if candidate.known_gate().is_some_and(is_block) => {
+                format!("found only {}, which is blocked ({details})", candidate.tag)
+            }
+            Some(candidate) => format!("found {} ({details})", candidate.tag),
             None => format!("no newer release ({details})"),
         }
     }
@@ -307,16 +328,9 @@ impl ChainInputs<'_> {
         }];
         parts.extend(setting(AnnotationKey::Range).map(|range| format!("range {range}")));
 
-        // Unless `tag-template` says so, the operator derives how a release's version becomes an
-        // image's tag. It adds a note for any result other than `{version}`. So if there is no
-        // note, but candidates show that it has read the source, it uses `{version}`.
-        if let Some(form) = note_message(self.status, Note::TagFormDerived) {
-            parts.push(format!("image tag {form}"));
-        } else if !self.status.candidates.is_empty()
-            && setting(AnnotationKey::TagTemplate).is_none()
-        {
-            parts.push("image tag {version}".to_owned());
-        }
+        // The operator adds this note only if an image's tag is not simply the release's version.
+        let form = note_message(self.status, Note::TagFormDerived);
+        parts.extend(form.map(|form| format!("image tag {form}")));
         parts.join(", ")
     }
 
@@ -331,7 +345,8 @@ impl ChainInputs<'_> {
         for container in containers {
             let owners = container.managers().join(", ");
             let owners = if owners.is_empty() { "nobody" } else { &owners };
-            parts.push(format!("{} {} owned by {owners}", container.name, container.version()));
+            let version = container.version();
+            parts.push(format!("container {} has {version}, owned by {owners}", container.name));
         }
         parts.join("; ")
     }
@@ -347,7 +362,7 @@ impl ChainInputs<'_> {
         let pause = pause::describe_with_notes(self.status, self.now);
         let pause = pause.map(|pause| format!("; {pause}")).unwrap_or_default();
         format!(
-            "{} of {} updated, {} available{pod}{pause}",
+            "{} of {} pods updated, {} available{pod}{pause}",
             replicas.updated, replicas.wanted, replicas.available
         )
     }
@@ -355,13 +370,13 @@ impl ChainInputs<'_> {
     /// Describes the verdict on the active Release.
     fn describe_health(&self) -> String {
         let Some(release) = self.snapshot.active_release() else {
-            return "no active Release is known".to_owned();
+            return "no version has been judged yet".to_owned();
         };
         let healthy = condition(release, "Healthy");
         let verdict = match healthy.map(|healthy| healthy.status.as_str()) {
             Some("True") => "was found healthy",
             Some("False") => "has failed",
-            _ => "has not been judged",
+            _ => "has not been judged yet",
         };
         format!("{} {verdict}", tag(release))
     }
@@ -427,8 +442,7 @@ mod tests {
         assert_eq!(icons, [Icon::Good, Icon::Good, Icon::Good, Icon::Bad, Icon::None, Icon::None]);
         assert_eq!(
             links[0].text,
-            "selected v0.5.1 (GitHub acme/cart, range ^0.5, image tag {version}; v0.6.0 is \
-             outside the range)"
+            "found v0.5.1 (GitHub acme/cart, range ^0.5; v0.6.0 is outside the range)"
         );
         assert_eq!(links[3].text, "FieldConflict: words");
     }

@@ -30,7 +30,7 @@ pub fn can_roll_back(
     destination: &Destination,
     now: Timestamp,
 ) -> bool {
-    let request = RollbackRequest { to: destination, force: false, hold: false };
+    let request = RollbackRequest { to: destination, force: false };
     let error = if snapshot.is_from_pipeline(Some(prefix)) {
         pipeline::preview_rollback(snapshot, prefix.clone(), &request).err()
     } else if let Some(workload) = snapshot.workload() {

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-use super::history::{HistoryEntry, find_activating_rollback, find_by_name, given_reason};
+use super::history::{HistoryEntry, find_activating_rollback, given_reason, version_of};
 use crate::print::Paint;
 
 /// One row. Scripts read these fields.
@@ -301,11 +301,6 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRo
         url: status.deployment_url.clone(),
         object: format!("rollback.belay.dev/{}", rollback.name_any()),
     })
-}
-
-/// Returns the version of the Release with this name, or the name if that Release is gone.
-fn version_of<'a>(releases: &[&'a Release], name: &'a str) -> &'a str {
-    find_by_name(releases, name).map_or(name, history::tag)
 }
 
 #[cfg(test)]

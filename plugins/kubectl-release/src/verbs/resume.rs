@@ -166,8 +166,8 @@ fn report_unchanged(
 /// Describes what `resume` will do.
 fn plan_lines(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>) -> Vec<Line> {
     let mut lines = vec![target.heading("Resume"), Line::new()];
-    if let Some(held) = target.annotation(AnnotationKey::Hold) {
-        lines.push(row("hold", format!("{held} is removed")));
+    if target.annotation(AnnotationKey::Hold).is_some() {
+        lines.push(row("hold", "the hold ends"));
         let record = target.live.hold_record(&target.prefix);
         lines.extend(record.map(|record| row("was held", record.to_string())));
     }
@@ -226,7 +226,7 @@ fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
         if may_wait {
             return format!("{}, unless it must wait for an approval or a window", next.tag);
         }
-        return format!("{} will be applied", next.tag);
+        return format!("Belay deploys {}", next.tag);
     }
 
     if let Some(waiting) = candidates.iter().find(|candidate| !is_no_update(candidate)) {

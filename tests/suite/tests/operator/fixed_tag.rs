@@ -51,7 +51,7 @@ async fn a_pipeline_learns_what_became_of_its_push_and_a_person_goes_back_by_lab
     shows(&bed, "status web", "build-2").await?;
     shows(&bed, "history web", "build-1").await?;
     let shown = plugin(&bed, "rollback web --to build-1 --reason test --yes").await;
-    ensure!(shown.contains("the next push will be applied"), "{shown}");
+    ensure!(shown.contains("(build-1), which last ran for"), "{shown}");
     bed.wait_for_image("web", &bed.image(&format!("main@{first}"))).await?;
     operator.stop().await
 }

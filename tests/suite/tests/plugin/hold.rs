@@ -32,7 +32,7 @@ async fn a_hold_keeps_the_next_release_until_resume() -> Result<()> {
     let why = cli(&bed, &["why", "web"]).run().await.ok()?;
     has(&why, &["has not moved to v1.1.0", "OnHold", "kubectl release resume web"])?;
     let dry = cli(&bed, &["resume", "web", "--dry-run"]).run().await.ok()?;
-    has(&dry, &["true is removed", "v1.1.0 will be applied", "resumed (dry run)"])?;
+    has(&dry, &["the hold ends", "Belay deploys v1.1.0", "resumed (dry run)"])?;
     cli(&bed, &["resume", "web"]).run().await.ok()?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     operator.stop().await
@@ -144,7 +144,7 @@ async fn a_blocked_release_is_allowed_once_more_and_again() -> Result<()> {
         })
         .await?;
         let said = cli(&bed, &["resume", "web", "--allow", "v1.1.0"]).run().await.ok()?;
-        has(&said, &["v1.1.0 once more", "v1.1.0 will be applied", "resumed"])?;
+        has(&said, &["v1.1.0 once more", "Belay deploys v1.1.0", "resumed"])?;
         bed.wait_for_image("web", &bed.image("1.1.0")).await?;
         bed.wait_for_healthy("web", "v1.1.0").await?;
     }

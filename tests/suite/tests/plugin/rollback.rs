@@ -26,14 +26,10 @@ async fn the_plan_names_every_consequence_and_nothing_happens_without_a_yes() ->
     let operator = moved(&bed).await?;
     let words = [
         "Roll back",
-        "container app",
-        "1.1.0  →  1.0.0",
-        "last healthy",
-        "only image",
-        "releases above v1.0.0 up to v1.1.0 are blocked",
-        "--hold to stay",
-        "image owned by belay-operator: no conflict expected",
-        "Helm did not install this workload",
+        "Belay replaces 1.1.0 with 1.0.0, which last ran for ",
+        "Only the image changes.",
+        "Belay will not deploy 1.1.0 again, or any existing release between the two.",
+        "Belay deploys the next new version, unless you hold updates.",
     ];
     let refused = cli(&bed, &["rollback", "web"]).run().await;
     ensure!(refused.exit == Exit::Usage, "{refused:?}");
@@ -84,7 +80,7 @@ async fn a_rollback_is_followed_to_its_end_and_stays() -> Result<()> {
     let words =
         ["rollback", "web", "--yes", "--hold", "--reason", "errors at checkout", "--wait=60s"];
     let said = cli(&bed, &words).user("alice").run().await.ok()?;
-    has(&said, &["rollback.belay.dev/web-", " created", "held at 1.0.0", "DeploymentSucceeded"])?;
+    has(&said, &["Updates stay on hold", " created", "held at 1.0.0", "DeploymentSucceeded"])?;
     ensure!(bed.live("web").await? == bed.image("1.0.0"));
     let all = bed.rollbacks().list(&ListParams::default()).await?;
     let only = all.items.first().context("no Rollback")?;

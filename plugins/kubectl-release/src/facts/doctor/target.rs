@@ -3,6 +3,7 @@
 
 use belay_api::{
     NextStep,
+    annotations::AnnotationKey,
     reasons::TargetReadyReason,
     target::{TargetStatus, UpdateStep},
 };
@@ -85,9 +86,11 @@ fn check_workload(
         findings.push(finding.with_fix(hook.fix));
     }
     findings.extend(check_kubectl_apply(target, workload));
-    findings.extend(
-        containers.iter().find_map(|container| check_version_labels(target, workload, container)),
-    );
+    // Until Belay's first update, the labels are as right or wrong as without Belay.
+    if live.annotation(target.prefix, AnnotationKey::Release).is_some() {
+        let check = |container: &&_| check_version_labels(target, workload, container);
+        findings.extend(containers.iter().find_map(check));
+    }
 
     for container in containers {
         findings.extend(check_owners(target, &live, container));

@@ -94,17 +94,6 @@ impl Forecast {
         lines
     }
 
-    /// Like [`Forecast::lines`], but in one line if the post-renderer is all that it takes.
-    pub fn short_lines(&self) -> Vec<String> {
-        let with_belay = [&self.helm3_with_belay, &self.helm4_with_belay];
-        let lines = self.lines();
-        if lines.len() == 1 || with_belay != [&UpgradeOutcome::Keeps; 2] {
-            return lines;
-        }
-        let tag = tag(&self.live_image);
-        vec![format!("next `helm upgrade` needs --post-renderer belay to keep {tag}")]
-    }
-
     /// Formats the outcomes without the post-renderer.
     pub fn plain_helm_lines(&self) -> Vec<String> {
         command_lines("", &self.describe([&self.helm3, &self.helm4]))

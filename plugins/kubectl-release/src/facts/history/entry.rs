@@ -3,6 +3,7 @@
 use belay_api::{
     Release, Rollback,
     conditions::ReleaseCondition,
+    names::IMAGE_FIELD_MANAGER,
     reasons::{ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
     values::{NamedValue as _, parse},
@@ -15,7 +16,7 @@ use belay_engine::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    rollback::{find_activating_rollback, given_reason},
+    rollback::{find_activating_rollback, given_reason, version_of},
     status_word,
 };
 use crate::{
@@ -48,8 +49,8 @@ pub struct HistoryEntry {
 }
 
 impl HistoryEntry {
-    /// Summarizes a Release. `rollbacks` are the Rollbacks of its target.
-    pub fn new<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
+    /// Summarizes a Release. `releases` and `rollbacks` are all those of its target.
+    pub fn new(release: &Release, releases: &[&Release], rollbacks: &[&Rollback]) -> Self {
         let last = last_activation(release);
         let version = history::tag(release);
         let image = images(release).first();
@@ -74,13 +75,13 @@ impl HistoryEntry {
             time: last.map(|last| last.start_time.0).or(created),
             rollout_duration: last.and_then(|last| rollout_duration(release, last)),
             activated_by: initiator.map(|initiator| describe_initiator(&initiator, version)),
-            note: choose_note(release, last, rollbacks),
+            note: choose_note(release, last, releases, rollbacks),
         }
     }
 
     /// Like [`HistoryEntry::new`], but the note does not mention a Rollback.
     pub fn without_rollbacks(release: &Release) -> Self {
-        Self::new(release, std::iter::empty())
+        Self::new(release, &[], &[])
     }
 
     /// Returns `text`, followed by the label if there is one.
@@ -144,6 +145,7 @@ pub fn describe_initiator(initiator: &str, version: &str) -> String {
         return "Belay".to_owned();
     }
     match initiator {
+        IMAGE_FIELD_MANAGER => "Belay".to_owned(),
         FIRST_PIN => "Belay (added the digest)".to_owned(),
         REPAIR | RESTORE => "Belay (put it back)".to_owned(),
         other => other.to_owned(),
@@ -194,10 +196,11 @@ fn describe_status(release: &Release) -> String {
 }
 
 /// Returns the most important thing to say about a Release's `last` activation.
-fn choose_note<'r>(
+fn choose_note(
     release: &Release,
     last: Option<&Activation>,
-    rollbacks: impl Iterator<Item = &'r Rollback>,
+    releases: &[&Release],
+    rollbacks: &[&Rollback],
 ) -> Option<String> {
     if let Some(failure) = failure(release) {
         return Some(failure.to_owned());
@@ -213,9 +216,10 @@ fn choose_note<'r>(
     if let Some(manager) = last.changed_by() {
         return Some(format!("changed by {manager}"));
     }
-    if let Some(rollback) = find_activating_rollback(release, last, rollbacks)
+    if let Some(rollback) = find_activating_rollback(release, last, rollbacks.iter().copied())
         && let Some(from) = history::from_release_name(rollback)
     {
+        let from = version_of(releases, from);
         let reason = given_reason(rollback).map(|reason| format!(": {reason}"));
         return Some(format!("rolled back from {from}{}", reason.unwrap_or_default()));
     }

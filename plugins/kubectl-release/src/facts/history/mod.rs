@@ -20,7 +20,7 @@ use jiff::Timestamp;
 
 pub use self::{
     entry::{HistoryEntry, describe_initiator, image_tag, is_active},
-    rollback::{DEFAULT_REASON, describe_requester, find_activating_rollback, given_reason},
+    rollback::{DEFAULT_REASON, describe_requester, find_activating_rollback, given_reason, version_of},
 };
 use super::{
     obstacle::{is_stopped_by_migration, note_message},
@@ -32,7 +32,7 @@ use crate::read::Snapshot;
 pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<HistoryEntry> {
     let mut entries: Vec<HistoryEntry> = releases
         .iter()
-        .map(|release| HistoryEntry::new(release, rollbacks.iter().copied()))
+        .map(|release| HistoryEntry::new(release, releases, rollbacks))
         .collect();
     entries
         .sort_by(|left, right| right.time.cmp(&left.time).then_with(|| left.name.cmp(&right.name)));
@@ -198,15 +198,12 @@ pub fn has_never_started(active: Option<&Release>) -> bool {
         == Some(HealthyReason::ScaledToZero)
 }
 
-/// Returns the name of a previous Release that no longer exists, which shows that history was
-/// pruned.
-pub fn pruned_release(releases: &[&Release]) -> Option<String> {
+/// Whether a Release names a previous one that no longer exists.
+pub fn is_pruned(releases: &[&Release]) -> bool {
     releases
         .iter()
         .filter_map(|release| release.status.as_ref()?.previous_release.as_ref())
-        .map(|previous| &previous.release_ref.name)
-        .find(|name| find_by_name(releases, name).is_none())
-        .cloned()
+        .any(|previous| find_by_name(releases, &previous.release_ref.name).is_none())
 }
 
 #[cfg(test)]

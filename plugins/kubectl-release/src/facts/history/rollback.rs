@@ -26,6 +26,12 @@ fn was_running_at(rollback: &Rollback, time: Timestamp) -> bool {
     start.0 <= time && status.completion_time.as_ref().is_none_or(|end| end.0 >= time)
 }
 
+/// Returns the version of the Release that a Rollback names, or the name if that Release is gone.
+pub fn version_of<'a>(releases: &[&'a Release], name: &'a str) -> &'a str {
+    let release = releases.iter().find(|release| history::name(release) == name);
+    release.map_or(name, |release| history::tag(release))
+}
+
 /// Returns the reason of a Rollback, unless it is merely the default.
 pub fn given_reason(rollback: &Rollback) -> Option<&str> {
     let reason = rollback.spec.reason.as_str();

@@ -44,7 +44,7 @@ const DAY_3: &str = "2026-01-03T00:00:00Z";
 #[case::new(json!([]), "new")]
 fn a_releases_conditions_give_its_status_word(#[case] conditions: Value, #[case] word: &str) {
     let entry =
-        HistoryEntry::new(&release("web-1", &json!({"conditions": conditions})), [].into_iter());
+        HistoryEntry::without_rollbacks(&release("web-1", &json!({"conditions": conditions})));
     assert_eq!(entry.status, word);
 }
 
@@ -53,7 +53,7 @@ fn the_tag_is_that_of_the_application_wherever_it_is_listed() {
     let mut release = release("web-1", &json!({}));
     let chart = json!({"name": "chart", "id": "7.0.0"});
     release.spec.config.revisions.insert(0, serde_json::from_value(chart).unwrap());
-    assert_eq!(HistoryEntry::new(&release, [].into_iter()).tag, "v1.9.2");
+    assert_eq!(HistoryEntry::without_rollbacks(&release).tag, "v1.9.2");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn an_entry_has_the_image_the_times_and_the_initiator() {
             "progress": {"succeededTime": "2026-01-02T00:00:48Z"},
         }),
     );
-    let entry = HistoryEntry::new(&release, [].into_iter());
+    let entry = HistoryEntry::without_rollbacks(&release);
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("web:1.9.2", "1.9.2"));
     assert_eq!(entry.time.unwrap().to_string(), DAY_2);
     assert_eq!(entry.rollout_duration.unwrap().as_secs(), 48);
@@ -75,7 +75,7 @@ fn an_entry_has_the_image_the_times_and_the_initiator() {
 
 #[test]
 fn an_entry_without_a_status_uses_the_releases_config() {
-    let entry = HistoryEntry::new(&release("web-1", &Value::Null), [].into_iter());
+    let entry = HistoryEntry::without_rollbacks(&release("web-1", &Value::Null));
     assert_eq!((entry.image.as_str(), entry.tag.as_str()), ("v1.9.2", "v1.9.2"));
     assert_eq!(entry.time.unwrap().to_string(), "2026-01-01T00:00:00Z");
     assert_eq!(entry.activated_by.as_deref(), Some("Belay"));
@@ -90,12 +90,12 @@ fn the_note_of_a_failed_release_is_its_cause() {
             "conditions": [condition("Healthy", "False", "ImagePullFailed", "manifest unknown")],
         }),
     );
-    let entry = HistoryEntry::new(&failed, [].into_iter());
+    let entry = HistoryEntry::without_rollbacks(&failed);
     assert_eq!(entry.note.as_deref(), Some("manifest unknown"));
 }
 
 #[test]
-fn the_note_after_a_rollback_names_the_release_that_was_left() {
+fn the_note_after_a_rollback_names_the_version_that_was_left() {
     let rollback: Rollback = serde_json::from_value(json!({
         "apiVersion": "belay.dev/v1alpha1",
         "kind": "Rollback",
@@ -114,8 +114,11 @@ fn the_note_after_a_rollback_names_the_release_that_was_left() {
     }))
     .unwrap();
     let back = release("web-1", &json!({"activations": [activation(DAY_2, None, None)]}));
-    let entry = HistoryEntry::new(&back, [&rollback].into_iter());
-    assert_eq!(entry.note.as_deref(), Some("rolled back from web-0: slow"));
+    let left = release("web-0", &Value::Null);
+
+    let note = |releases: &[&Release]| HistoryEntry::new(&back, releases, &[&rollback]).note;
+    assert_eq!(note(&[&left]).as_deref(), Some("rolled back from v1.9.2: slow"));
+    assert_eq!(note(&[]).as_deref(), Some("rolled back from web-0: slow"));
 }
 
 #[test]
@@ -148,8 +151,8 @@ fn a_pruned_previous_release_is_reported() {
         "releaseRef": {"target": "web", "name": "web-0"}, "transitionTime": DAY_2}}),
     );
     let old = release("web-0", &Value::Null);
-    assert_eq!(pruned_release(&[&new]).as_deref(), Some("web-0"));
-    assert_eq!(pruned_release(&[&new, &old]), None);
+    assert!(is_pruned(&[&new]));
+    assert!(!is_pruned(&[&new, &old]));
 }
 
 #[rstest]
@@ -166,7 +169,7 @@ fn a_release_keeps_its_rollout_time_after_the_verdict(
     required["lastTransitionTime"] = json!(time);
     let activations = json!([activation(DAY_2, None, Some("Healthy"))]);
     let release = release("web-1", &json!({"activations": activations, "conditions": [required]}));
-    let entry = HistoryEntry::new(&release, [].into_iter());
+    let entry = HistoryEntry::without_rollbacks(&release);
     assert_eq!(entry.rollout_duration.map(|took| took.as_secs()), expected);
 }
 
@@ -201,6 +204,6 @@ fn the_note_is_that_of_the_last_activation(#[case] end: Option<&str>, #[case] no
         "activations": [activation(DAY_2, Some(DAY_3), Some("Healthy")), again],
         "conditions": [condition("Blocked", "True", "RolledBack", "rolled back to v1.9.1")],
     });
-    let entry = HistoryEntry::new(&release("web-1", &status), [].into_iter());
+    let entry = HistoryEntry::without_rollbacks(&release("web-1", &status));
     assert_eq!(entry.note.as_deref(), Some(note));
 }

@@ -34,10 +34,7 @@ pub use self::{
     running::{followed_containers, members_on_same_version, running_release, running_version},
 };
 use self::{
-    describe::{
-        describe_destination, describe_helm_upgrade, describe_next_update, describe_ownership,
-        digest_change, image_changes,
-    },
+    describe::{describe_block, describe_destination, image_changes},
     route::Route,
 };
 use super::live::LiveWorkload;
@@ -96,16 +93,11 @@ fn plan_member(
     })?;
 
     let containers = followed_containers(snapshot, live, prefix);
-    let changes = image_changes(&containers, to);
     let will_block = foresee_block(&observed, &settings, now, from, to);
-    let helm_forecast = describe_helm_upgrade(snapshot, live, prefix, &containers, &changes);
     Ok(RollbackPreview {
-        destination_summary: describe_destination(to, now),
-        changes,
-        digest_change: digest_change(from, to),
-        next_update: describe_next_update(live, prefix, from, to, request.hold, will_block),
-        ownership: describe_ownership(live, &containers),
-        helm_forecast,
+        destination: describe_destination(to, now),
+        changes: image_changes(&containers, to),
+        block: will_block.then(|| describe_block(live, prefix, from)),
         ..preview
     })
 }

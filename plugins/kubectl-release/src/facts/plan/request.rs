@@ -5,8 +5,6 @@ pub struct RollbackRequest<'a> {
     pub to: &'a Destination,
     /// Whether an unhealthy or blocked Release is allowed.
     pub force: bool,
-    /// Whether to put the target on hold afterwards.
-    pub hold: bool,
 }
 
 /// The value of `--to`.

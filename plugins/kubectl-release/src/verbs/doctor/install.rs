@@ -106,7 +106,7 @@ async fn check_served(cluster: &Cluster) -> Finding {
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));
     }
-    Finding::new(Check::Served, Level::Ok, NO_OBJECT, format!("CRDs installed, served {VERSION}"))
+    Finding::new(Check::Served, Level::Ok, NO_OBJECT, format!("the CRDs are installed, and serve {VERSION}"))
 }
 
 /// Checks that no CRD is older than this plugin.
@@ -144,7 +144,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
         Some(UnknownReason::Failed(_) | UnknownReason::NotServed(_)) => None,
         Some(why) => Some(Finding::unread(Check::Schema, "schemas of the CRDs", &why)),
         None => {
-            let message = format!("schemas of the CRDs in version {SCHEMA_VERSION}");
+            let message = format!("the CRDs have schema {SCHEMA_VERSION}");
             Some(Finding::new(Check::Schema, Level::Ok, NO_OBJECT, message))
         }
     }

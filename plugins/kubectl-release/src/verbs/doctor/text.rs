@@ -50,11 +50,8 @@ pub(super) fn print(
         // The findings about one Helm release's fields share a fix, which follows the last of them.
         let next = groups.get(index + 1).map(|next| next.finding);
         let is_fix_shared =
-            next.is_some_and(|next| next.field.is_some() && next.fix == finding.fix);
-        let fix = match &finding.fix {
-            Some(fix) if !is_fix_shared => Some(format!("fix: {fix}")),
-            _ => None,
-        };
+            next.is_some_and(|next| next.field.is_some() && shown_fix(next) == shown_fix(finding));
+        let fix = shown_fix(finding).filter(|_| !is_fix_shared).map(|fix| format!("fix: {fix}"));
 
         // Put the fix on the finding's own line, if it belongs to that line alone and fits.
         if let Some(fix) = &fix
@@ -75,6 +72,11 @@ pub(super) fn print(
         }
     }
     Ok(())
+}
+
+/// A check that has passed gets no advice.
+fn shown_fix(finding: &Finding) -> Option<&str> {
+    finding.fix.as_deref().filter(|_| finding.level != Level::Ok)
 }
 
 fn first_line(group: &FindingGroup<'_>, name_width: usize) -> Line {

@@ -16,7 +16,7 @@ use crate::{
     facts::{
         age,
         history::{
-            HistoryEntry, add_approvals, add_migrations, entries, newer_schema, pruned_release,
+            HistoryEntry, add_approvals, add_migrations, entries, is_pruned, newer_schema,
         },
         live::LiveWorkload,
         timeline::TimelineRow,
@@ -90,8 +90,8 @@ pub(crate) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     let count = releases.len();
     if shown < count {
         session.out.print_note(format!("note: {shown} of {count} Releases (--limit)"))?;
-    } else if let Some(name) = pruned_release(&parsed) {
-        session.out.print_note(format!("note: older releases were removed: {name} is gone"))?;
+    } else if is_pruned(&parsed) {
+        session.out.print_note("note: the Releases of older versions have been deleted")?;
     }
     Ok(Exit::Done)
 }

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     Console, Error,
-    facts::outdated::{Status, Support},
-    print::{Line, table::Shrink},
+    facts::outdated::{Finding, Status, Support},
+    print::{Line, Paint, table::Shrink},
     verbs::display::pluralize,
 };
 
@@ -94,7 +94,14 @@ fn short_cells(row: &Row<'_>) -> Cells {
         Support::Impossible(why) => format!("no ({})", why.trim_start_matches("owned by ")),
         other => other.to_string(),
     };
-    Cells { workload: format!("{kind}/{}", row.used.name), belay, ..cells(row) }
+    let mut cells = Cells { workload: format!("{kind}/{}", row.used.name), belay, ..cells(row) };
+
+    // Without the column NEWEST, nothing else would show why such a row is outdated.
+    let Finding { status, has_moved, .. } = &row.finding;
+    if *status == Status::Outdated && !has_moved && cells.in_major == cells.running {
+        cells.status = Line::styled(Paint::Warn, "new major");
+    }
+    cells
 }
 
 /// Says why rows are unknown: in one line for each registry, and then in one for each other cause.

@@ -114,14 +114,13 @@ async fn roll_back(
     let parts = SnapshotParts {
         releases: true,
         rollbacks: true,
-        helm_records: true,
         member_snapshots: true,
         lease: true,
         ..SnapshotParts::default()
     };
     let cluster = session.cluster()?;
     let snapshot = cluster.read_snapshot(&cluster.namespace, name, parts).await;
-    let request = RollbackRequest { to: destination, force: args.force, hold: args.hold };
+    let request = RollbackRequest { to: destination, force: args.force };
 
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
         let target = TargetRef { cluster: &cluster, snapshot: &snapshot };
@@ -179,11 +178,9 @@ async fn carry_out(
     }
 
     let prompt = Prompt::unless(args.yes, REFUSAL);
-    let lines = if session.review.is_some() {
-        lines::for_page(target, plan)
-    } else {
-        lines::for_terminal(target, plan)
-    };
+    // On the dashboard, the person chooses a hold only after agreeing to the plan.
+    let will_hold = args.hold && session.review.is_none();
+    let lines = lines::plan(target, plan, will_hold);
     if !confirm_plan(lines, prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
@@ -278,12 +275,9 @@ async fn roll_back_pipeline(
     warn_of_outages(&target.cluster.find_outage_by_pods().await, session)?;
     let lines = [
         target.heading("Roll back"),
-        row(
-            "revision",
-            format!("  {}  →  {}  ({} → {})", plan.from_tag, plan.to_tag, plan.from, plan.to),
-        ),
-        row("driver", format!("  {driver} {}", args.option.iter().cloned().collect::<Value>())),
-        row("next", "  the pipeline's next run deploys as usual"),
+        row("revision", format!("{}  →  {}", plan.from_tag, plan.to_tag)),
+        row("driver", format!("{driver} {}", args.option.iter().cloned().collect::<Value>())),
+        row("afterwards", "the pipeline's next run deploys as usual"),
     ];
     if !confirm_plan(lines, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
         return Ok(Exit::Done);

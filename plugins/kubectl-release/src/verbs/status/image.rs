@@ -188,8 +188,5 @@ fn describe_owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
     if container.is_lent {
         return line.plain(" (lent to Helm, so that it can undo its last upgrade)");
     }
-    if container.is_owned_by(&live.operator_manager) {
-        return line;
-    }
-    line.plain(format!(", not {}", live.operator_manager))
+    line
 }

@@ -152,14 +152,13 @@ impl TargetView<'_> {
 
         let change = match tag_before {
             Some(before) if before != entry.tag => format!("{before} → {}", entry.tag),
-            _ => format!("{} found running", entry.tag),
+            _ => format!("Belay found {} running", entry.tag),
         };
         let when = options.format_ago(started);
         let took = entry
             .rollout_duration
             .map(|took| format!("   took {}", age::format_duration(took)))
             .unwrap_or_default();
-        let name = active.metadata.name.as_deref().unwrap_or_default();
-        Some(field("Last change", format!("{change}   {when}{took}   by release {name}")))
+        Some(field("Last change", format!("{change}   {when}{took}")))
     }
 }

@@ -1,7 +1,7 @@
 //! The key facts of a target, such as its version and its source.
 
 use belay_api::annotations::{AnnotationKey, Mode};
-use belay_engine::annotations::Source;
+use belay_engine::{annotations::Source, commits};
 
 use super::PageInputs;
 use crate::{
@@ -31,7 +31,7 @@ impl PageInputs<'_> {
         let note = if serving.contains(&wanted) {
             container.image.clone()
         } else {
-            format!("No pod of {wanted} serves.")
+            format!("No pod of {} serves.", commits::shorten(&wanted))
         };
         KeyFact::new("Serving", list_versions(&serving), note)
     }
