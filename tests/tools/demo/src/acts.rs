@@ -37,27 +37,24 @@ pub(super) const ACTS: [Act; 11] = [
     Act { title: "Helm 4 without belay", play: |stage| Box::pin(helm4_without_belay(stage)) },
     Act { title: "A broken release", play: |stage| Box::pin(broken(stage)) },
     Act { title: "Helm 3 with belay", play: |stage| Box::pin(helm3_with_belay(stage)) },
-    Act {
-        title: "Helm 4 with belay",
-        play: |stage| Box::pin(upgrade_with_belay(stage.api(), "four")),
-    },
-    Act { title: "A person goes back", play: |stage| Box::pin(manual_rollback(stage)) },
+    Act { title: "Helm 4 with belay", play: |stage| Box::pin(helm4_with_belay(stage)) },
+    Act { title: "A person rolls back", play: |stage| Box::pin(manual_rollback(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
     Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
-    Act { title: "A chart that says :main", play: |stage| Box::pin(fixed_tag(stage)) },
+    Act { title: "An image with the fixed tag main", play: |stage| Box::pin(fixed_tag(stage)) },
 ];
 
 async fn install(stage: &Stage) -> Result<String> {
     tell::say(
-        "The chart has a Deployment, annotated with the repository that it follows. To keep the demo short \
-         it also sets belay.dev/bake=1s, belay.dev/fail-fast=true and belay.dev/deadline=60s.",
+        "An annotation on the chart's Deployment names the GitHub repository that it follows. To keep \
+         the demo short, it also has belay.dev/bake=1s and belay.dev/fail-fast=true.",
     );
     if stage.with_keda {
-        tell::say("It has a ScaledObject too: KEDA owns the number of replicas.");
+        tell::say("The chart also has a ScaledObject, so KEDA chooses the number of replicas.");
     }
     install_service(stage.web()).await?;
     stage.kubectl("release status web").await?;
-    Ok("v1.0.0 is the baseline".to_owned())
+    Ok("v1.0.0 runs".to_owned())
 }
 
 /// Installs a service, and waits until Belay has identified the running version.
@@ -67,7 +64,7 @@ pub(super) async fn install_service(service: Service<'_>) -> Result<()> {
     service.healthy("1.0.0").await?;
     service.ready(3, "1.0.0").await?;
     service.wait_for_reason("Ready").await?;
-    tell::fact("v1.0.0 runs on 3 pods; Belay has taken it for its baseline");
+    tell::fact("v1.0.0 runs on 3 pods, and Belay has recorded it as healthy");
     Ok(())
 }
 
@@ -84,12 +81,12 @@ async fn first_update(stage: &Stage) -> Result<String> {
     }
 
     only_the_image(before, &web.deployment().await?)?;
-    tell::fact("only the image moved, by server-side apply; v1.1.0 is healthy");
+    tell::fact("Belay changed only the image, and v1.1.0 is healthy");
     web.wait_for_reason("Ready").await?;
     stage.kubectl("release history web").await?;
 
     let outcome =
-        if stage.with_keda { "paused, rolled, resumed" } else { "rolled out, and healthy" };
+        if stage.with_keda { "Belay paused KEDA, and deployed it" } else { "Belay deployed it" };
     Ok(outcome.to_owned())
 }
 
@@ -113,7 +110,8 @@ async fn paused_throughout(web: Service<'_>, log: &Log, since: u64) -> Result<()
         "paused at {paused}, moved at {}, complete at {done}, resumed at {resumed}",
         moved.version
     );
-    tell::fact("KEDA's scale-in was held before the image moved, and let go after the success");
+    tell::fact("Belay paused KEDA's scale-in before it changed the image");
+    tell::fact("Belay ended that pause after the rollout had finished");
     Ok(())
 }
 
@@ -142,34 +140,40 @@ async fn helm3_without_belay(stage: &Stage) -> Result<String> {
 
     let live = web.live().await?;
     ensure!(live == web.image("1.0.0"), "{live} is live");
-    tell::fact("Helm 3 has put 1.0.0 back, and says nothing");
+    tell::fact("Helm 3 has put 1.0.0 back without a warning");
 
     web.wait_for_reason("ImageReverted").await?;
     web.wait_for_reason("ReassertBackoff").await?;
     web.healthy("1.0.0").await?;
     stage.kubectl("release why web").await?;
     tell::say(
-        "Belay says who did it, and will apply 1.1.0 again after a delay: three times a day at most. (Within an hour \
-         after a success it would take the return for somebody's rollback, and obey; revertWindow=0s turns that off \
-         here.) Meanwhile, two other things.",
+        "Belay names Helm as the cause, and will deploy 1.1.0 again after a delay. By default it would \
+         not do that within an hour of an update, because somebody may have meant to roll back. The \
+         demo turns that rule off with revertWindow=0s.",
     );
-    Ok("silently reset; Belay says who did it".to_owned())
+    Ok("Helm put the old image back".to_owned())
 }
 
 async fn helm3_with_belay(stage: &Stage) -> Result<String> {
     let web = stage.web();
-    tell::say("Back to the service where Helm 3 has put 1.0.0 back.");
+    tell::say("This is the service web again, in which Helm 3 had put 1.0.0 back.");
     web.healthy("1.1.0").await?;
     web.wait_for_reason("Ready").await?;
-    tell::fact("Belay has applied v1.1.0 again");
-    tell::say("Without belay the next upgrade would do the same once more:");
+    tell::fact("Belay has deployed v1.1.0 again");
+    tell::say("Without the post-renderer, the next upgrade would put 1.0.0 back once more.");
     stage.kubectl("release doctor").await?;
-    let _ = upgrade_with_belay(web, "three").await?;
-    Ok("repaired after a delay; then kept, the rest upgraded".to_owned())
+    upgrade_with_belay(web, "three").await
+}
+
+async fn helm4_with_belay(stage: &Stage) -> Result<String> {
+    let outcome = upgrade_with_belay(stage.api(), "four").await?;
+    tell::say("The conflict is over: the operator owns the image, and Helm owns the rest.");
+    stage.kubectl("release owners api").await?;
+    Ok(outcome)
 }
 
 async fn upgrade_with_belay(service: Service<'_>, motd: &str) -> Result<String> {
-    tell::say("The upgrade from before, with belay as post-renderer.");
+    tell::say("The same upgrade runs again, this time with belay as the post-renderer.");
     let motd = format!("kept-by-{motd}");
     let flags = format!("--set image.tag=1.0.0 --set motd={motd} --post-renderer belay");
     let _ = service.helm("upgrade", &flags).await?.ok()?;
@@ -182,30 +186,29 @@ async fn upgrade_with_belay(service: Service<'_>, motd: &str) -> Result<String> 
     );
     tell::fact("1.1.0 still runs, and the rest of the chart was upgraded");
     service.healthy("1.1.0").await?;
-    Ok("image kept, the rest upgraded".to_owned())
+    Ok("the upgrade kept the new image".to_owned())
 }
 
 async fn helm4_without_belay(stage: &Stage) -> Result<String> {
     let api = stage.api();
     tell::say(
-        "Helm 4 applies what it installs on the server's side, where the owner of a field counts. So another \
-         service is born in Helm 4, and follows its own repository.",
+        "Helm 4 uses server-side apply, so it may not change a field that another program owns. To show \
+         that, Helm 4 installs a second service, api.",
     );
     install_service(api).await?;
     api.publish("1.1.0").await?;
     api.healthy("1.1.0").await?;
     tell::fact("v1.1.0 is healthy");
 
-    tell::say("Its chart still says 1.0.0, too, when somebody upgrades it.");
+    tell::say("This chart also still says 1.0.0, and somebody upgrades it.");
     let refused = api.helm("upgrade", "--set image.tag=1.0.0 --set motd=four").await?;
     tell::output(&refused.stderr);
     ensure!(!refused.status.success(), "it was not refused");
     ensure!(refused.stderr.contains(OPERATOR), "it does not name the owner");
     let live = api.live().await?;
     ensure!(live == api.image("1.1.0"), "{live} is live");
-    tell::fact("the upgrade failed with a conflict; 1.1.0 still runs");
-    stage.kubectl("release owners deployment/api").await?;
-    Ok("conflict with belay-operator".to_owned())
+    tell::fact("the upgrade failed with a conflict, and 1.1.0 still runs");
+    Ok("the upgrade failed with a conflict".to_owned())
 }
 
 async fn broken(stage: &Stage) -> Result<String> {
@@ -221,7 +224,7 @@ async fn broken(stage: &Stage) -> Result<String> {
             Ok(())
         })
         .await?;
-    tell::say("It is rolled out … and judged by its own pods.");
+    tell::say("Belay deploys it, and watches the new pods.");
     api.healthy("1.1.0").await?;
 
     if stage.with_keda {
@@ -234,25 +237,25 @@ async fn broken(stage: &Stage) -> Result<String> {
                 Ok(())
             })
             .await?;
-        tell::fact("nothing is left paused");
+        tell::fact("KEDA is no longer paused");
     }
 
     api.wait_for_reason("RolledBack").await?;
-    tell::fact("Belay went back to v1.1.0 by itself");
+    tell::fact("Belay has rolled back to v1.1.0");
     api.refused("1.2.0+crash-loop").await?;
-    tell::fact("v1.2.0 is remembered, and not tried again");
+    tell::fact("Belay has blocked v1.2.0, so it will not deploy it again");
     tell::say("Its pods are gone, but Belay has kept the end of their log.");
     stage.kubectl("release why api").await?;
-    Ok("rolled back by itself, and remembered".to_owned())
+    Ok("Belay rolled it back, and blocked it".to_owned())
 }
 
 async fn manual_rollback(stage: &Stage) -> Result<String> {
     let web = stage.web();
-    tell::say("The next release is sound, but somebody does not like it.");
+    tell::say("The pods of the next release are healthy, but customers say that it is slow.");
     web.publish("1.2.0").await?;
     web.healthy("1.2.0").await?;
 
-    stage.kubectl("release rollback web --yes --wait --reason too-green").await?;
+    stage.kubectl("release rollback web --yes --wait --reason slow").await?;
     web.healthy("1.1.0").await?;
     web.wait_for_reason("Ready").await?;
     stage.kubectl("release status web").await?;
@@ -261,20 +264,20 @@ async fn manual_rollback(stage: &Stage) -> Result<String> {
     web.polls(2).await?;
     let live = web.live().await?;
     ensure!(live == web.image("1.1.0"), "{live} is live");
-    tell::fact("v1.2.0 is refused until somebody allows it, although GitHub still offers it");
+    tell::fact("v1.2.0 is still the latest release on GitHub, but stays blocked");
 
     web.publish("1.3.0").await?;
     web.healthy("1.3.0").await?;
-    tell::fact(&format!("a later release is free: v1.3.0 runs in {SHOP}"));
+    tell::fact("Belay has deployed v1.3.0, because the block does not cover later releases");
     web.wait_for_reason("Ready").await?;
     stage.kubectl("release history web").await?;
-    Ok("stays back; the next release is free".to_owned())
+    Ok("the rollback lasted until the next release".to_owned())
 }
 
 async fn autoscaled(stage: &Stage) -> Result<String> {
     const UPGRADE: &str = "--set minReplicas=5 --post-renderer belay";
     tell::say(
-        "Both charts get an autoscaler that holds 5 replicas. Their Deployments still say 3.",
+        "Both charts get an autoscaler that wants 5 replicas. Their Deployments still say 3.",
     );
     for service in [stage.web(), stage.api()] {
         let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
@@ -292,15 +295,15 @@ async fn autoscaled(stage: &Stage) -> Result<String> {
         let generation = |object: &Value| object["metadata"]["generation"].as_i64();
         let is_untouched = generation(&after) <= generation(&before).map(|number| number + 1);
         ensure!(is_untouched && after["spec"]["replicas"] == 5, "{before} became {after}");
-        tell::fact("still 5 replicas: no reset, and no conflict");
+        tell::fact("the upgrade has kept the 5 replicas");
     }
-    Ok("5 replicas survive both Helms".to_owned())
+    Ok("both Helms kept its replicas".to_owned())
 }
 
 async fn guarded(stage: &Stage) -> Result<String> {
     const UPGRADE: &str = "--set minReplicas=5 --set motd=guarded";
     let web = stage.web();
-    tell::say("Somebody will forget the flag again. So let the cluster refuse that.");
+    tell::say("Somebody will forget --post-renderer one day. The cluster can refuse such an upgrade.");
     tell::command(&format!(
         "helm upgrade belay charts/belay --namespace {HOME} --reuse-values --set helmGuard=deny"
     ));
@@ -314,7 +317,7 @@ async fn guarded(stage: &Stage) -> Result<String> {
     );
     let live = web.live().await?;
     ensure!(live == web.image("1.3.0"), "{live} is live");
-    tell::fact("the cluster refused Helm 3; 1.3.0 still runs");
+    tell::fact("the cluster has refused the upgrade, and 1.3.0 still runs");
 
     let _ = web.helm("upgrade", &format!("{UPGRADE} --post-renderer belay")).await?.ok()?;
     let live = web.live().await?;
@@ -322,7 +325,7 @@ async fn guarded(stage: &Stage) -> Result<String> {
     ensure!(live == web.image("1.3.0") && motd == "guarded", "{live} is live, MOTD is {motd}");
     tell::fact("with the flag, the same upgrade succeeds and keeps 1.3.0");
     web.ready(5, "1.3.0").await?;
-    Ok("refused; repaired with the flag".to_owned())
+    Ok("the cluster refused the upgrade".to_owned())
 }
 
 async fn fixed_tag(stage: &Stage) -> Result<String> {
@@ -332,7 +335,7 @@ async fn fixed_tag(stage: &Stage) -> Result<String> {
     let first = docs.push_main("build-41").await?;
     let _ = docs.helm("install", MAIN).await?.ok()?;
     docs.healthy(&first).await?;
-    tell::fact("Belay has pinned the digest that the pods ran");
+    tell::fact("Belay has written the digest that the pods run into the Deployment");
 
     let good = docs.push_main("build-42").await?;
     docs.healthy(&good).await?;
@@ -341,7 +344,7 @@ async fn fixed_tag(stage: &Stage) -> Result<String> {
     docs.healthy(&good).await?;
     docs.ready(3, &good).await?;
 
-    tell::say("The pipeline asks what became of exactly its push.");
+    tell::say("The CI job asks whether the image that it has pushed was deployed.");
     let digits = &bad["main@sha256:".len()..][..12];
     stage.kubectl(&format!("release status docs --until ready --for {digits}")).await?;
     stage.kubectl("release history docs").await?;
@@ -349,11 +352,11 @@ async fn fixed_tag(stage: &Stage) -> Result<String> {
     let upgrade = format!("{MAIN} --set motd=main");
     let refused = docs.helm("upgrade", &upgrade).await?;
     ensure!(refused.stderr.contains(guard::MESSAGE), "the guard did not refuse it");
-    tell::fact("the guard refuses the bare tag, which still names the image that crashes");
+    tell::fact("the cluster refuses the tag without a digest, which still names the crashing image");
 
     let _ = docs.helm("upgrade", &format!("{upgrade} --post-renderer belay")).await?.ok()?;
     let live = docs.live().await?;
     ensure!(live == docs.image(&good), "{live} is live");
     tell::fact("with belay, build-42 stays");
-    Ok("a push crashed; the digest before it stays".to_owned())
+    Ok("Belay rolled a crashing push back".to_owned())
 }

@@ -53,5 +53,5 @@ async fn play(stage: &Stage) -> Result<String> {
     );
     stage.kubectl("get analysisruns").await?;
     stage.kubectl("release history api").await?;
-    Ok("rolled back by a metric".to_owned())
+    Ok("Belay rolled the release back".to_owned())
 }

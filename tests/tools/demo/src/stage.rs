@@ -53,7 +53,7 @@ pub(super) struct Stage {
 impl Stage {
     /// Starts everything, in a new cluster or against an existing one.
     pub(super) async fn set(options: &Options, existing: Option<&Existing>) -> Result<Self> {
-        tell::title("The stage");
+        tell::title("A local cluster");
         let cluster = match existing {
             Some(existing) => existing.cluster,
             None => start_cluster(options.components()?).await?,
@@ -92,9 +92,8 @@ impl Stage {
         secrets.create(&PostParams::default(), &secret).await?;
 
         tell::say(
-            "Helm installs charts/belay. The program of that Deployment runs as a process of this \
-             machine, with the command, the environment and the ServiceAccount of the chart. Only the \
-             values below differ from the defaults.",
+            "Helm installs Belay's chart. The operator runs as a process on this machine, with the \
+             chart's settings and ServiceAccount.",
         );
         tell::say(
             "Two waits are shortened for the demo. A crashing pod fails its release after 2 seconds \
@@ -252,8 +251,8 @@ pub(super) async fn make_namespace(client: &Client, name: &str) -> Result<String
 /// Starts a cluster that runs until the program exits.
 async fn start_cluster(components: Components) -> Result<&'static Cluster> {
     tell::say(
-        "Starting etcd, kube-apiserver, its controllers, one node and a registry. Nothing here runs containers: \
-         the node and GitHub are scripted. All else is real.",
+        "The demo starts a real Kubernetes control plane and a real registry. GitHub and the node are \
+         mocks, so no container runs.",
     );
     let options = ClusterOptions { components: Some(components), ..ClusterOptions::default() };
     Ok(Box::leak(Box::new(Cluster::start(options).await?)))

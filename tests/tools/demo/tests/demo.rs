@@ -178,7 +178,10 @@ async fn the_demo_on_an_existing_cluster_shows_everything_and_leaves_nothing() -
     let named = format!("context testbed of {file}, {}.", place.access.server);
     ensure!(unwrapped.contains(&named), "{text}");
     ensure!(unwrapped.contains("namespaces shop, belay-system, keda,"), "{text}");
-    ensure!(unwrapped.contains("✔ A person goes back"), "{text}");
+    ensure!(unwrapped.contains("✔ A person rolls back"), "{text}");
+    let excerpt = include_str!("../../../../docs/demo.md").split("```text\n").nth(1);
+    let (excerpt, _) = excerpt.and_then(|rest| rest.split_once("```")).context("no excerpt")?;
+    ensure!(text.contains(excerpt), "docs/demo.md shows:\n{excerpt}\nbut it printed:\n{text}");
 
     // The commands that the demo suggests.
     let (_, typed) = text.split_once(KEEP_TITLE).with_context(|| text.clone())?;

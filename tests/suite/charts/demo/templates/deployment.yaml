@@ -14,7 +14,6 @@ metadata:
     {{- end }}
     belay.dev/bake: 1s
     belay.dev/fail-fast: "true"
-    belay.dev/deadline: 60s
 spec:
   {{- if or .Values.minReplicas (not .Values.keda) }}
   replicas: 3
