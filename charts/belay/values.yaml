@@ -342,7 +342,8 @@ podAnnotations: {}
 # Labels for the operator's pod.
 podLabels: {}
 
-# The labels of the nodes on which the operator may run.
+# The labels of the nodes on which the operator may run. A chart that is packaged with an image for one architecture
+# adds kubernetes.io/arch, unless the values name another image.
 nodeSelector: {}
 
 # The taints that the operator's pod tolerates. It stays on a node that is unready or unreachable for 30 seconds, unless

@@ -72,13 +72,27 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
 
 {{/*
-`cargo xtask dist` records its image in the chart's annotations. That is no default of image.digest, which would silently
-win over a tag or a repository that the user sets.
+"true" if the values name the image that `cargo xtask dist` has recorded in the chart's annotations. Its digest and
+architecture are no default values, because those would also apply to an image that the user names.
 */}}
+{{- define "belay.usesPackedImage" -}}
+{{- $repository := index (.Chart.Annotations | default dict) "pushed-to" | default "localhost/belay-operator" -}}
+{{- if and (not .Values.image.digest) (not .Values.image.tag) (eq .Values.image.repository $repository) -}}true{{- end -}}
+{{- end -}}
+
+{{- define "belay.nodeSelector" -}}
+{{- $selector := deepCopy (.Values.nodeSelector | default dict) -}}
+{{- $architecture := index (.Chart.Annotations | default dict) "image-architecture" -}}
+{{- if and $architecture (include "belay.usesPackedImage" .) -}}
+{{- $selector = merge $selector (dict "kubernetes.io/arch" $architecture) -}}
+{{- end -}}
+{{- with $selector -}}{{ toYaml . }}{{- end -}}
+{{- end -}}
+
 {{- define "belay.image" -}}
 {{- $packed := .Chart.Annotations | default dict -}}
 {{- $digest := .Values.image.digest -}}
-{{- if and (not $digest) (not .Values.image.tag) (eq .Values.image.repository (index $packed "pushed-to" | default "")) -}}
+{{- if and (index $packed "pushed-to") (include "belay.usesPackedImage" .) -}}
 {{- $digest = index $packed "image-digest" -}}
 {{- end -}}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}

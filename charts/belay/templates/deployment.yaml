@@ -263,9 +263,9 @@ spec:
       volumes:
       {{- toYaml . | nindent 6 }}
       {{- end }}
-      {{- with .Values.nodeSelector }}
+      {{- with include "belay.nodeSelector" . }}
       nodeSelector:
-        {{- toYaml . | nindent 8 }}
+        {{- . | nindent 8 }}
       {{- end }}
       # The first matching toleration wins. Kubernetes' default would wait five minutes.
       tolerations:

@@ -126,3 +126,27 @@ async fn another_build_changes_the_pod(
     assert_ne!(digests[0], digests[1]);
     Ok(())
 }
+
+#[rstest]
+#[case::loaded(None, "replicas=1", Some("amd64"))]
+#[case::pushed(Some("registry.example/op"), "nodeSelector.pool=system", Some("amd64"))]
+#[case::own_selector(None, r"nodeSelector.kubernetes\.io/arch=arm64", Some("arm64"))]
+#[case::own_repository(None, "image.repository=own.example/op", None)]
+#[case::own_tag(Some("registry.example/op"), "image.tag=own", None)]
+#[tokio::test]
+async fn the_pods_select_the_architecture_of_the_packed_image(
+    #[case] repository: Option<&str>,
+    #[case] value: &str,
+    #[case] expected: Option<&str>,
+    #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
+) -> Result<()> {
+    let chart = packed("operator", repository)?;
+    let tool = Cluster::shared().await?.tool(helm)?.args(["template", RELEASE, "--set", value]);
+    let objects = bed::parse(&tool.arg(chart.path()).ok().await?)?;
+
+    let pods = objects.iter().filter_map(|object| object.pointer("/spec/template/spec"));
+    let selected: Vec<_> =
+        pods.map(|pod| pod["nodeSelector"]["kubernetes.io/arch"].as_str()).collect();
+    assert_eq!(selected, [expected; 2], "the operator and its uninstall hook");
+    Ok(())
+}

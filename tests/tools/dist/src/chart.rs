@@ -49,6 +49,9 @@ pub fn pack(
     }
     if let Some(image) = image {
         writeln!(chart, "annotations:\n  image-digest: {}", image.index.digest)?;
+        if let [platform] = &image.platforms[..] {
+            writeln!(chart, "  image-architecture: {}", platform.arch)?;
+        }
         if let Some(repository) = repository {
             writeln!(chart, "  pushed-to: {repository}")?;
         }

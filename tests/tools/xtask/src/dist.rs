@@ -183,6 +183,7 @@ mod tests {
         assert!(values.contains("repository: localhost/belay-operator\n"));
         let name = format!("--tag localhost/belay-operator:{} .", &TAG[1..]);
         assert!(include_str!("../../../../operator/Dockerfile").contains(&name));
+        assert!(include_str!("../../../../docs/guide/install.md").contains(&name));
     }
 
     #[test]
