@@ -11,11 +11,11 @@ pub enum ComponentError {
     #[error("no cache folder: set BELAY_CACHE (or XDG_CACHE_HOME, or HOME)")]
     NoCacheFolder,
     #[error(
-        "the real servers need a package manager or Go, and PATH has neither: install \
-         micromamba, mamba, conda or pixi (then they take under a minute), or set \
-         BELAY_COMPONENTS to a folder of ready binaries"
+        "the real servers come prebuilt only for Linux on amd64, and Go is not on PATH to build \
+         them: install Go 1.21 or newer (https://go.dev/dl), or set BELAY_COMPONENTS to a folder \
+         of ready binaries. `cargo xtask test --group units` needs no servers"
     )]
-    NoInstaller,
+    NoServers,
     /// The requested version is only available prebuilt.
     #[error(
         "{wanted} comes from conda-forge: put micromamba, mamba, conda or pixi on PATH, or pass \

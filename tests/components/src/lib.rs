@@ -1,7 +1,7 @@
 //! Provides the real servers and tools that tests run against, once per machine.
 //!
-//! They come prebuilt, through a conda package manager on `PATH` or else `tests/fetch`. Go builds
-//! the rest from the modules pinned in the folders beside this crate's `src`. They are stored in
+//! On Linux for amd64 they come prebuilt, through a conda package manager or `tests/fetch`. Go
+//! builds the rest from the modules pinned beside this crate's `src`. They are stored in
 //! `$BELAY_CACHE` (by default `$XDG_CACHE_HOME/belay` or `~/.cache/belay`), in one folder per
 //! version or pin, so nothing is fetched twice and a changed pin never gets a stale binary.
 //!
@@ -92,12 +92,8 @@ impl Components {
     /// Resolves `wanted` to a prebuilt Kubernetes version, or `None` for the source build.
     fn choose(&self, wanted: &str) -> Result<Option<String>, ComponentError> {
         if wanted.is_empty() {
-            let mut packages = Component::CLUSTER
-                .into_iter()
-                .filter_map(|component| Package::of(component, DEFAULT_KUBERNETES));
-            let is_available = self.installer.is_some()
-                || packages.all(|package| package.entry(&self.cache).is_complete());
-            return Ok(is_available.then(|| DEFAULT_KUBERNETES.to_owned()));
+            // The channel lacks some of the servers for every other platform.
+            return Ok(fetch::IS_SUPPORTED.then(|| DEFAULT_KUBERNETES.to_owned()));
         }
 
         let wanted = wanted.trim_start_matches('v');
@@ -177,19 +173,13 @@ impl Components {
 
         match missing.first() {
             Some(first) if on_path(&self.go).is_none() => {
-                Err(if self.manager_would_help(&missing) {
-                    ComponentError::NoInstaller
-                } else {
-                    build::no_go(first.name())
-                })
+                if Component::CLUSTER.contains(first) {
+                    return Err(ComponentError::NoServers);
+                }
+                Err(build::no_go(first.name()))
             }
             _ => Ok(missing),
         }
-    }
-
-    fn manager_would_help(&self, missing: &[Component]) -> bool {
-        self.installer.is_none()
-            && missing.iter().any(|component| Package::of(*component, DEFAULT_KUBERNETES).is_some())
     }
 
     /// Installs or builds the missing components, and reports progress on stderr.
@@ -202,12 +192,6 @@ impl Components {
                 "components: building {} from source, once; this takes about {minutes} min on two \
                  cores",
                 names.join(", ")
-            );
-        }
-        if self.manager_would_help(&to_build) {
-            eprintln!(
-                "components: to get Kubernetes and Helm prebuilt in under a minute, put \
-                 micromamba, mamba, conda or pixi on PATH"
             );
         }
 
@@ -343,10 +327,9 @@ mod tests {
     #[test]
     fn a_version_picks_a_package_or_the_source() {
         let bare = components(None, None);
-        assert_eq!(bare.choose("").unwrap(), None);
+        assert_eq!(bare.choose("").unwrap().as_deref(), fetch::IS_SUPPORTED.then_some("1.34.3"));
         let own = Components { installer: Some(Installer::Manager("conda".into())), ..bare };
         for (wanted, expected) in [
-            ("", Some("1.34.3")),
             ("1.31", Some("1.31.4")),
             ("v1.33.2", Some("1.33.2")),
             ("1.37", None),
@@ -361,9 +344,9 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_installer_is_named_before_anything_is_built() {
+    fn a_missing_go_is_named_before_anything_is_built() {
         let bare = components(None, None);
-        assert!(matches!(bare.to_build(&Component::CLUSTER), Err(ComponentError::NoInstaller)));
+        assert!(matches!(bare.to_build(&Component::CLUSTER), Err(ComponentError::NoServers)));
         let own = Components {
             installer: Some(Installer::Manager("conda".into())),
             prebuilt: Some("1.34.3".into()),

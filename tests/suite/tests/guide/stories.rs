@@ -31,6 +31,7 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 
 #[rstest]
 #[case::advice("advice", Major::Four)]
+#[case::everyday("everyday", Major::Four)]
 #[case::choices("choices", Major::Four)]
 #[case::odd_tags("odd-tags", Major::Four)]
 #[case::jobs("jobs", Major::Four)]

@@ -20,8 +20,8 @@ const RENDERED: &str = "docs/examples/post-renderer/rendered.yaml";
 pub(super) fn play() -> Result<()> {
     tell::title("Who owns the image");
     tell::say(
-        "This machine can neither install nor build a cluster, so the demo plays on files. The first is a \
-         Deployment that Helm installed at 1.0.0 and Belay's operator moved to 1.1.0.",
+        "This machine can neither install nor build a cluster, so the demo uses two files. The first is a \
+         Deployment that Helm installed with 1.0.0, and that Belay has updated to 1.1.0.",
     );
     tell::command(&format!("kubectl release owners -f {LIVE}"));
     let owners = run("kubectl-release", &["owners", "-f", LIVE], Stdio::null())?;
@@ -45,8 +45,8 @@ pub(super) fn play() -> Result<()> {
 
     tell::title("The rest needs a cluster");
     tell::say(
-        "To see both Helms, rollouts and rollbacks on real servers, install micromamba, mamba, conda or pixi \
-         and run the demo again. Go works too, but takes much longer to build the servers.",
+        "To see both Helms, rollouts and rollbacks on real servers, install Go and run the demo again. \
+         It then builds those servers once.",
     );
     Ok(())
 }

@@ -97,7 +97,7 @@ async fn run(options: Options) -> Result<ExitCode> {
     needed.extend(options.keda.then_some(Component::Keda));
     needed.extend(options.rollouts.then_some(Component::ArgoRollouts));
     match options.components()?.ensure(&needed) {
-        Err(ComponentError::NoInstaller) if !options.needs_cluster() => {
+        Err(ComponentError::NoServers) if !options.needs_cluster() => {
             files::play()?;
             return Ok(ExitCode::SUCCESS);
         }

@@ -17,7 +17,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_components::{Component, KUBERNETES_VARIABLE};
+use belay_components::{Component, ComponentError, KUBERNETES_VARIABLE};
 use clap::{Parser, Subcommand, ValueEnum as _};
 
 use crate::cargo::{Cargo, Profile};
@@ -199,6 +199,15 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
 
 fn demo(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     eprintln!("On two cores, the first demo takes 5 to 10 minutes, and a later one about 1.");
+    match cargo.components().to_build(&Component::CLUSTER) {
+        Ok(missing) if missing.is_empty() => {}
+        Ok(_) => eprintln!("Go must also build the servers once, which takes about 20 minutes."),
+        Err(error @ ComponentError::NoServers) => {
+            eprintln!("note: the demo will show only the post-renderer, because {error}");
+        }
+        Err(error) => return Err(error.into()),
+    }
+
     let compile = || cargo.program("demo", Profile::Debug);
     let mut demo = downloads::during(cargo, &Component::CLUSTER, compile)?;
     demo.args(arguments);
