@@ -189,7 +189,10 @@ async fn doctor_exits_with_3_if_a_finding_needs_action() -> Result<()> {
     scene.target().await?;
     let doctor = || Cli::new(scene.cluster, &scene.namespace, &["doctor"]);
     let well = doctor().run().await.ok()?;
-    has(&well, &["the CRDs are installed, and serve v1alpha1", "you may run every command", "0 errors"])?;
+    has(
+        &well,
+        &["the CRDs are installed, and serve v1alpha1", "you may run every command", "0 errors"],
+    )?;
     scene.roll("1.1.0").await?;
     scene.edit("1.2.0").await?;
     let bad = doctor().run().await.ended(kubectl_release::Exit::Bad)?;

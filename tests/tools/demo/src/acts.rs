@@ -303,7 +303,9 @@ async fn autoscaled(stage: &Stage) -> Result<String> {
 async fn guarded(stage: &Stage) -> Result<String> {
     const UPGRADE: &str = "--set minReplicas=5 --set motd=guarded";
     let web = stage.web();
-    tell::say("Somebody will forget --post-renderer one day. The cluster can refuse such an upgrade.");
+    tell::say(
+        "Somebody will forget --post-renderer one day. The cluster can refuse such an upgrade.",
+    );
     tell::command(&format!(
         "helm upgrade belay charts/belay --namespace {HOME} --reuse-values --set helmGuard=deny"
     ));
@@ -352,7 +354,9 @@ async fn fixed_tag(stage: &Stage) -> Result<String> {
     let upgrade = format!("{MAIN} --set motd=main");
     let refused = docs.helm("upgrade", &upgrade).await?;
     ensure!(refused.stderr.contains(guard::MESSAGE), "the guard did not refuse it");
-    tell::fact("the cluster refuses the tag without a digest, which still names the crashing image");
+    tell::fact(
+        "the cluster refuses the tag without a digest, which still names the crashing image",
+    );
 
     let _ = docs.helm("upgrade", &format!("{upgrade} --post-renderer belay")).await?.ok()?;
     let live = docs.live().await?;

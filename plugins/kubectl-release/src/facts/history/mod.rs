@@ -20,7 +20,9 @@ use jiff::Timestamp;
 
 pub use self::{
     entry::{HistoryEntry, describe_initiator, image_tag, is_active},
-    rollback::{DEFAULT_REASON, describe_requester, find_activating_rollback, given_reason, version_of},
+    rollback::{
+        DEFAULT_REASON, describe_requester, find_activating_rollback, given_reason, version_of,
+    },
 };
 use super::{
     obstacle::{is_stopped_by_migration, note_message},
@@ -30,10 +32,8 @@ use crate::read::Snapshot;
 
 /// Summarizes all Releases, most recently activated first.
 pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<HistoryEntry> {
-    let mut entries: Vec<HistoryEntry> = releases
-        .iter()
-        .map(|release| HistoryEntry::new(release, releases, rollbacks))
-        .collect();
+    let mut entries: Vec<HistoryEntry> =
+        releases.iter().map(|release| HistoryEntry::new(release, releases, rollbacks)).collect();
     entries
         .sort_by(|left, right| right.time.cmp(&left.time).then_with(|| left.name.cmp(&right.name)));
     entries

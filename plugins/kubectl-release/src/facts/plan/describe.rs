@@ -53,6 +53,7 @@ pub(super) fn describe_block(
     from: &Release,
 ) -> String {
     let rank = live.order([from], prefix).rank(history::tag(from), None);
-    let skipped = if rank.has_no_order() { "" } else { ", or any existing release between the two" };
+    let skipped =
+        if rank.has_no_order() { "" } else { ", or any existing release between the two" };
     format!("Belay will not deploy {} again{skipped}.", image_tag(from))
 }

@@ -106,7 +106,12 @@ async fn check_served(cluster: &Cluster) -> Finding {
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));
     }
-    Finding::new(Check::Served, Level::Ok, NO_OBJECT, format!("the CRDs are installed, and serve {VERSION}"))
+    Finding::new(
+        Check::Served,
+        Level::Ok,
+        NO_OBJECT,
+        format!("the CRDs are installed, and serve {VERSION}"),
+    )
 }
 
 /// Checks that no CRD is older than this plugin.

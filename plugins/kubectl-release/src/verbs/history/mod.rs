@@ -15,9 +15,7 @@ use crate::{
     Error, Exit, Session,
     facts::{
         age,
-        history::{
-            HistoryEntry, add_approvals, add_migrations, entries, is_pruned, newer_schema,
-        },
+        history::{HistoryEntry, add_approvals, add_migrations, entries, is_pruned, newer_schema},
         live::LiveWorkload,
         timeline::TimelineRow,
     },

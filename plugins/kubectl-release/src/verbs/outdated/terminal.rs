@@ -97,8 +97,8 @@ fn short_cells(row: &Row<'_>) -> Cells {
     let mut cells = Cells { workload: format!("{kind}/{}", row.used.name), belay, ..cells(row) };
 
     // Without the column NEWEST, nothing else would show why such a row is outdated.
-    let Finding { status, has_moved, .. } = &row.finding;
-    if *status == Status::Outdated && !has_moved && cells.in_major == cells.running {
+    let Finding { newest, newest_in_major, .. } = &row.finding;
+    if cells.in_major == cells.running && newest != newest_in_major {
         cells.status = Line::styled(Paint::Warn, "new major");
     }
     cells

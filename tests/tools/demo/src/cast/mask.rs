@@ -186,7 +186,10 @@ mod tests {
         "1.3.0 → 1.1.0   8s ago   took 5s   by release",
         "1.3.0 → 1.1.0 TIME ago by release"
     )]
-    #[case::pods("– rollout  2 of 3 pods updated, 3 available", "– rollout N of N pods updated, N available")]
+    #[case::pods(
+        "– rollout  2 of 3 pods updated, 3 available",
+        "– rollout N of N pods updated, N available"
+    )]
     #[case::time(
         "2026-12-01T00:08:07Z shop/web DeploymentSucceeded",
         "TIME shop/web DeploymentSucceeded"
