@@ -26,7 +26,8 @@ jobs:
         key: ci-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/components/**') }}
     # The group `pod` and Chromium's sandbox need user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-    # Building KEDA needs 12 GiB, which are free only before the tests are compiled.
+    # Building KEDA needs 12 GiB, so make room, and build it before the tests are compiled.
+    - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
     - run: cargo xtask components --group keda
     - run: cargo xtask ci
   macos:

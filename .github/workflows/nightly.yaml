@@ -37,6 +37,10 @@ jobs:
         # The group `upgrade` builds an earlier commit.
         fetch-depth: 0
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+    # The runner of a private repository has too little room for Go's builds and the tests together.
+    - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+    # The group `alerts` downloads a package from apt's lists.
+    - run: sudo apt-get update
     - run: cargo xtask test ${{ matrix.selection }} --kubernetes ${{ matrix.kubernetes }}
   dockerfile:
     runs-on: ubuntu-24.04
