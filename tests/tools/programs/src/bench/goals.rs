@@ -6,7 +6,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 40] = [
+pub const FIGURES: [Figure; 41] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -131,6 +131,12 @@ pub const FIGURES: [Figure; 40] = [
         name: "operator/logs-memory",
         at_most: 60.0,
         measure: Measure::Mebibytes(operator::logs_memory),
+    },
+    // The limit is that of the chart.
+    Figure {
+        name: "operator/logs-start-memory",
+        at_most: 256.0,
+        measure: Measure::Mebibytes(operator::logs_start_memory),
     },
     Figure {
         name: "operator/logs-reads",

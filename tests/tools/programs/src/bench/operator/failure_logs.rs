@@ -15,14 +15,14 @@ use serde_json::json;
 
 use super::{
     counts::log_reads,
-    pauses::at_rest,
+    pauses::{Memory, memory_after_start},
     scene::{CONCURRENCY, Scene},
 };
 
 const ANNOTATION: &str = "belay.dev/failure-log";
 
 /// Returns the resident memory of a restarted operator, and how many logs it has read.
-pub(super) async fn measure(scene: &mut Scene) -> Result<(f64, f64)> {
+pub(super) async fn measure(scene: &mut Scene) -> Result<(Memory, f64)> {
     scene.size.options.push("--failure-logs".to_owned());
     let scene = &*scene;
     let targets: Api<ReleaseTarget> = Api::all(scene.client.clone());
@@ -32,7 +32,7 @@ pub(super) async fn measure(scene: &mut Scene) -> Result<(f64, f64)> {
         .try_collect::<()>()
         .await?;
 
-    let memory = at_rest(scene).await?;
+    let memory = memory_after_start(scene).await?;
     let all = targets.list(&ListParams::default()).await?;
     let are_kept = all.iter().all(|target| target.annotations().contains_key(ANNOTATION));
     ensure!(are_kept, "the operator has deleted a log");

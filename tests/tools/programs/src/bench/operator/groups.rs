@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{
     counts::writes,
-    pauses::at_rest,
+    pauses::memory_after_start,
     scene::{CONCURRENCY, Scene},
 };
 
@@ -31,7 +31,7 @@ pub(super) async fn measure(scene: &mut Scene) -> Result<(f64, f64)> {
     settle(scene).await?;
 
     let before = writes(&scene.client).await?;
-    let memory = at_rest(scene).await?;
+    let memory = memory_after_start(scene).await?.at_rest;
     Ok((memory, writes(&scene.client).await? - before))
 }
 

@@ -24,8 +24,8 @@ pub use self::{
     pauses::{pause_adds, scaled_objects_memory},
     rest::{
         adoption_memory, can_deploy, can_roll_back, groups_memory, groups_writes, logs_memory,
-        logs_reads, other_polls, ready, rest_cpu, rest_memory, rest_writes, restart_cpu,
-        restart_growth,
+        logs_reads, logs_start_memory, other_polls, ready, rest_cpu, rest_memory, rest_writes,
+        restart_cpu, restart_growth,
     },
 };
 

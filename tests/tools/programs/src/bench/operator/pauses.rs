@@ -6,7 +6,7 @@ use anyhow::Result;
 use belay_testkit::{keda::Keda, wait};
 
 use super::{
-    counts::resident,
+    counts::{peak_resident, resident},
     moves::size,
     scene::{Scene, WEB},
 };
@@ -60,24 +60,31 @@ pub fn scaled_objects_memory() -> Result<Vec<f64>> {
         scene.healthy("v1.0.0").await?;
         drop(first);
 
-        let none = at_rest(&scene).await?;
+        let none = memory_after_start(&scene).await?.at_rest;
         scene.scaled_objects(MANY).await?;
-        let many = at_rest(&scene).await?;
+        let many = memory_after_start(&scene).await?.at_rest;
         Ok(vec![(many - none).max(0.0)])
     })?
 }
 
-/// The highest sample of resident memory after a start.
-pub(super) async fn at_rest(scene: &Scene) -> Result<f64> {
+/// The resident memory of an operator that has just started, in bytes.
+#[derive(Clone, Copy)]
+pub(super) struct Memory {
+    /// The highest sample once it is ready.
+    pub(super) at_rest: f64,
+    pub(super) peak: f64,
+}
+
+pub(super) async fn memory_after_start(scene: &Scene) -> Result<Memory> {
     let (operator, _) = scene.operator().await?;
     let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
-    let mut memory = 0.0_f64;
+    let mut at_rest = 0.0_f64;
     let begun = Instant::now();
     while begun.elapsed() < REST {
         samples.tick().await;
-        memory = memory.max(resident(operator.id())?);
+        at_rest = at_rest.max(resident(operator.id())?);
     }
-    Ok(memory)
+    Ok(Memory { at_rest, peak: peak_resident(operator.id())? })
 }
 
 fn median(mut all: Vec<Duration>) -> Duration {

@@ -20,6 +20,7 @@ use kube::{
 use super::{
     counts::{peak_resident, resident, ticks, writes},
     failure_logs, groups, history, once,
+    pauses::Memory,
     scene::{Scene, Size, has_tag},
 };
 
@@ -48,7 +49,7 @@ struct Rest {
     /// Memory and writes.
     groups: Result<(f64, f64), String>,
     /// Memory and reads of logs.
-    logs: Result<(f64, f64), String>,
+    logs: Result<(Memory, f64), String>,
 }
 
 /// Nearly all figures of this file come from one run, which takes ten minutes.
@@ -209,7 +210,12 @@ pub fn groups_writes() -> Result<Vec<f64>> {
 
 /// The resident memory while each target keeps the log of a failure, in bytes.
 pub fn logs_memory() -> Result<Vec<f64>> {
-    Ok(vec![rest()?.logs.clone().map_err(|error| anyhow!(error))?.0])
+    Ok(vec![rest()?.logs.clone().map_err(|error| anyhow!(error))?.0.at_rest])
+}
+
+/// The peak memory of an operator that starts with those logs, in bytes.
+pub fn logs_start_memory() -> Result<Vec<f64>> {
+    Ok(vec![rest()?.logs.clone().map_err(|error| anyhow!(error))?.0.peak])
 }
 
 /// How many logs the operator reads at rest.
