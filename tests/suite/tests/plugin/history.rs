@@ -59,6 +59,7 @@ async fn story(scene: &Scene) -> Result<()> {
             }),
         )
         .await?;
+    let gone = release_name("web", "1.8.9");
     scene
         .release(
             "web",
@@ -99,7 +100,6 @@ async fn a_history_tells_what_became_of_each_release() -> Result<()> {
     let shell = scene.shell()?;
     let ran = shell.run("history web").await?;
     insta::assert_snapshot!(ran.stdout);
-    let gone = release_name("web", "1.8.9");
     assert_eq!(ran.stderr, "note: the Releases of older versions have been deleted\n");
     let two = shell.run("history web --limit 2 -o name").await?;
     let names = [release_name("web", "2.0.0"), release_name("web", "1.9.2")]

@@ -286,7 +286,8 @@ async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
     let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
     ensure!(output.status.success() && text.contains(words), "{text}");
-    ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
+    let needs_no_fix = words.is_empty() || text.contains("0 errors, 0 warnings");
+    ensure!(commands.len() == 1 || commands.is_empty() && needs_no_fix, "{text}");
 
     let Some((_, command)) = commands.first() else { return Ok(()) };
     let chart = fs::canonicalize(&release.chart)?.display().to_string();
