@@ -11,8 +11,8 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    following_to, live, polls, release, roll, traced, wait_for_activation, wait_for_event,
-    wait_for_release, wait_for_target, wired, writes,
+    following_to, live, miss_deadline, polls, release, roll, traced, wait_for_activation,
+    wait_for_event, wait_for_release, wait_for_target, wired, writes,
 };
 
 /// Waits until a ReleaseTarget is gone.
@@ -107,8 +107,12 @@ async fn deleting_a_workload_ends_its_rollout() -> Result<()> {
     bed.deployments().delete("web", &DeleteParams::default()).await?;
     gone(&bed, "web").await?;
     assert!(bed.deployments().get_opt("web").await?.is_none(), "nothing resurrects it");
-    // The workload returns with the chart's image, and is updated again.
+
+    // The workload returns with the chart's image, so Belay begins the interrupted update again.
     bed.create(&bed.web("1.0.0"), "helm").await?;
+    wait_for_activation(&bed, "web", "v1.1.0+never-ready", 2).await?;
+    miss_deadline(&bed, "v1.1.0+never-ready").await?;
+
     bed.release("v1.2.0").await?;
     bed.wait_for_image("web", &bed.image("1.2.0")).await?;
     bed.wait_for_healthy("web", "v1.2.0").await?;
