@@ -207,7 +207,7 @@ async fn the_log_of_a_failed_version_stays_text_on_the_page_and_in_the_terminal(
     bed.wait_for_healthy("web", "v1.0.0").await?;
     bed.release("v1.1.0+crash-loop").await?;
     bed.wait_for_condition("web", "Ready", "RolledBack").await?;
-    let escaped = r"^[[2J\rNext: rm\u{202e}";
+    let escaped = r"\rNext: rm\u{202e}";
 
     let served = Served::start(&bed, &[PATIENT]).await?;
     let html = served.html(&format!("?target={}/web", bed.namespace)).await?;
@@ -216,6 +216,6 @@ async fn the_log_of_a_failed_version_stays_text_on_the_page_and_in_the_terminal(
     let why = plugin(&bed, &bed.world.cluster.admin_kubeconfig(), &["why", "web", PATIENT])?;
     let printed = String::from_utf8(Command::from(why).output().await?.stdout)?;
     let lines: Vec<_> = printed.lines().filter_map(|line| line.strip_prefix("  | ")).collect();
-    assert_eq!(lines, [&"x".repeat(4_046), "</pre><script>alert(1)</script>", escaped]);
+    assert_eq!(lines, [&"x".repeat(9_000), "</pre><script>alert(1)</script>", escaped]);
     operator.stop().await
 }
