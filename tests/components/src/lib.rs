@@ -92,8 +92,14 @@ impl Components {
     /// Resolves `wanted` to a prebuilt Kubernetes version, or `None` for the source build.
     fn choose(&self, wanted: &str) -> Result<Option<String>, ComponentError> {
         if wanted.is_empty() {
+            let mut packages = Component::CLUSTER
+                .into_iter()
+                .filter_map(|component| Package::of(component, DEFAULT_KUBERNETES));
             // The channel lacks some of the servers for every other platform.
-            return Ok(fetch::IS_SUPPORTED.then(|| DEFAULT_KUBERNETES.to_owned()));
+            let can_install = fetch::IS_SUPPORTED && self.installer.is_some();
+            let is_available =
+                can_install || packages.all(|package| package.entry(&self.cache).is_complete());
+            return Ok(is_available.then(|| DEFAULT_KUBERNETES.to_owned()));
         }
 
         let wanted = wanted.trim_start_matches('v');
@@ -327,9 +333,10 @@ mod tests {
     #[test]
     fn a_version_picks_a_package_or_the_source() {
         let bare = components(None, None);
-        assert_eq!(bare.choose("").unwrap().as_deref(), fetch::IS_SUPPORTED.then_some("1.34.3"));
+        assert_eq!(bare.choose("").unwrap(), None);
         let own = Components { installer: Some(Installer::Manager("conda".into())), ..bare };
         for (wanted, expected) in [
+            ("", fetch::IS_SUPPORTED.then_some("1.34.3")),
             ("1.31", Some("1.31.4")),
             ("v1.33.2", Some("1.33.2")),
             ("1.37", None),

@@ -12,6 +12,6 @@ fn the_demo_without_tools_plays_on_files_and_says_what_to_install() -> Result<()
         Command::new(beside_test("demo")?).env_clear().env("BELAY_CACHE", cache.path()).output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
     ensure!(output.status.success(), "{text}");
-    ensure!(text.contains("✔ the image is the live one") && text.contains("micromamba"), "{text}");
+    ensure!(text.contains("✔ the image is the live one") && text.contains("install Go"), "{text}");
     Ok(())
 }
