@@ -140,12 +140,12 @@ async fn the_guides_metric_rolls_back_only_for_errors(
     let run = format!("analysisrun/{}", runs(&bed, 1).await?[0]);
     let run = settled(&bed, &run, "/status/phase", has_ended).await?;
     assert_eq!(run["status"]["phase"], phase, "{}", run["status"]);
-    let required = match phase {
-        "Successful" => ("RollbackRequired", "False", "AnalysisSuccessful"),
+    let result = match phase {
+        "Successful" => ("AnalysisPassed", "True", "AnalysisSuccessful"),
         "Failed" => ("RollbackRequired", "True", "AnalysisFailed"),
-        _ => ("RollbackRequired", "Unknown", "AnalysisError"),
+        _ => ("AnalysisPassed", "Unknown", "AnalysisError"),
     };
-    wait_for_release(&bed, "web", "v1.1.0", required).await?;
+    wait_for_release(&bed, "web", "v1.1.0", result).await?;
     bed.wait_for_image("web", &bed.image(stays)).await?;
     operator.stop().await
 }
