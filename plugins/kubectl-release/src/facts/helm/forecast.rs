@@ -87,6 +87,14 @@ impl Forecast {
         })
     }
 
+    /// Whether Helm keeps the image with the post-renderer, and may not keep it otherwise.
+    pub fn needs_post_renderer(&self) -> bool {
+        let is_kept_anyway = self.helm3.keeps_image() && self.helm4.keeps_image();
+        !is_kept_anyway
+            && self.helm3_with_belay.keeps_image()
+            && self.helm4_with_belay.keeps_image()
+    }
+
     /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = self.plain_helm_lines();

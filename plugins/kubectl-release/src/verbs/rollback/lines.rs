@@ -2,9 +2,13 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_engine::advice::{advice_against_upgrade, condition_with_suspect};
+use belay_ownership::Identity;
 
 use crate::{
-    facts::plan::RollbackPreview,
+    facts::{
+        helm::{Forecast, HelmRelease, chart::used_belay},
+        plan::{RollbackPreview, followed_containers},
+    },
     print::Line,
     verbs::{plan::row, target::Target},
 };
@@ -31,6 +35,12 @@ pub(super) fn plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> 
         lines.push(row("start", format!("This waits for the rollback that {other} has begun.")));
     }
 
+    if needs_post_renderer(target, plan) {
+        let warning = "Without --post-renderer belay, the next `helm upgrade` fails or changes the \
+                       version.";
+        lines.push(row("helm", warning));
+    }
+
     lines.extend(plan.block.as_ref().map(|block| row("block", block)));
     lines.extend([row("afterwards", describe_afterwards(target, will_hold)), Line::new()]);
     lines
@@ -44,6 +54,24 @@ fn describe_afterwards(target: &Target, will_hold: bool) -> &'static str {
     } else {
         "Belay deploys the next new version, unless you hold updates."
     }
+}
+
+/// Whether only the post-renderer keeps the version after the rollback, and the last upgrade ran
+/// without it.
+fn needs_post_renderer(target: &Target, plan: &RollbackPreview) -> bool {
+    let Target { snapshot, live, prefix, .. } = target;
+    let helm_release = HelmRelease::from_records(live, &snapshot.helm_records);
+    if !matches!(&helm_release, HelmRelease::Release(record) if !used_belay(record)) {
+        return false;
+    }
+
+    // The rollback makes the operator the owner of each image, whoever owns it now.
+    let owners = [Identity::applier(&live.operator_manager)];
+    let containers = followed_containers(snapshot, live, prefix);
+    let mut forecasts = containers.iter().zip(&plan.changes).filter_map(|(container, change)| {
+        Forecast::assuming(&helm_release, live, container, &change.to, &owners, prefix)
+    });
+    forecasts.any(|forecast| forecast.needs_post_renderer())
 }
 
 /// Warns that the rollback is unlikely to help, if the operator suspects a Helm upgrade.

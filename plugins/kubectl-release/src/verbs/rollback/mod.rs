@@ -115,6 +115,7 @@ async fn roll_back(
         releases: true,
         rollbacks: true,
         member_snapshots: true,
+        helm_records: true,
         lease: true,
         ..SnapshotParts::default()
     };
