@@ -127,7 +127,8 @@ fn check_version_labels(
     }
 
     let message = format!(
-        "its pods run {}, but have the label {}, so monitoring may blame the wrong version",
+        "its image is {}, but its pods have the label {}, so monitoring may blame the wrong \
+         version",
         container.version(),
         outdated.join(" and "),
     );

@@ -219,9 +219,7 @@ fn choose_note(
     if let Some(rollback) = find_activating_rollback(release, last, rollbacks.iter().copied())
         && let Some(from) = history::from_release_name(rollback)
     {
-        let from = version_of(releases, from);
-        let reason = given_reason(rollback).map(|reason| format!(": {reason}"));
-        return Some(format!("rolled back from {from}{}", reason.unwrap_or_default()));
+        return Some(describe_rollback(version_of(releases, from), given_reason(rollback)));
     }
 
     // While the activation is open, a block refers to an earlier activation.
@@ -245,4 +243,15 @@ fn choose_note(
         "set again; first by {}",
         describe_initiator(first_initiator, history::tag(release))
     ))
+}
+
+/// Says which version a rollback has left, and why.
+fn describe_rollback(from: &str, reason: Option<&str>) -> String {
+    let Some(reason) = reason else { return format!("rolled back from {from}") };
+
+    // The operator's own reasons begin with the version too.
+    match reason.strip_prefix(&format!("{from} failed: ")) {
+        Some(cause) => format!("rolled back from {from}, which failed: {cause}"),
+        None => format!("rolled back from {from}: {reason}"),
+    }
 }

@@ -4,6 +4,8 @@ use belay_api::{Release, Rollback, release::Activation};
 use belay_engine::history;
 use jiff::Timestamp;
 
+use super::find_by_name;
+
 /// The reason of a Rollback for which the user gave none.
 pub const DEFAULT_REASON: &str = "rolled back with kubectl release";
 
@@ -28,8 +30,7 @@ fn was_running_at(rollback: &Rollback, time: Timestamp) -> bool {
 
 /// Returns the version of the Release that a Rollback names, or the name if that Release is gone.
 pub fn version_of<'a>(releases: &[&'a Release], name: &'a str) -> &'a str {
-    let release = releases.iter().find(|release| history::name(release) == name);
-    release.map_or(name, |release| history::tag(release))
+    find_by_name(releases, name).map_or(name, history::tag)
 }
 
 /// Returns the reason of a Rollback, unless it is merely the default.
