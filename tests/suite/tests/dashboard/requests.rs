@@ -6,7 +6,7 @@ use belay_suite::operator::{
     Bed, Running, Wiring,
     support::{gated, wired},
 };
-use belay_testkit::server::Server;
+use belay_testkit::{logs::STARTING, server::Server};
 use reqwest::{
     StatusCode,
     header::{CONTENT_SECURITY_POLICY, HOST, ORIGIN, REFERRER_POLICY},
@@ -216,6 +216,6 @@ async fn the_log_of_a_failed_version_stays_text_on_the_page_and_in_the_terminal(
     let why = plugin(&bed, &bed.world.cluster.admin_kubeconfig(), &["why", "web", PATIENT])?;
     let printed = String::from_utf8(Command::from(why).output().await?.stdout)?;
     let lines: Vec<_> = printed.lines().filter_map(|line| line.strip_prefix("  | ")).collect();
-    assert_eq!(lines[1..], [&"x".repeat(9_000), "</pre><script>alert(1)</script>", escaped]);
+    assert_eq!(lines, [STARTING, &"x".repeat(9_000), "</pre><script>alert(1)</script>", escaped]);
     operator.stop().await
 }

@@ -9,8 +9,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Conflicts, Doctor, Driver, Earlier, Kubectl, Plain, Says, Silent, Upgrade, Warns,
-            Without,
+            self, Conflicts, Doctor, DoctorPasses, Driver, Earlier, Kubectl, Plain, Says, Silent,
+            Upgrade, Warns, Without,
         },
         tell,
     },
@@ -111,7 +111,7 @@ const SERVICE: Chart = (
 ])]
 #[case::records_in_config_maps(REPLICAS, &[
     Driver("configmap"), Upgrade("replicas: 2", "", "2"), AUTOSCALE, SCALE_TO_5,
-    Doctor(".spec.replicas: chart 2, live 5", "5"), Doctor(".spec.replicas: chart 2, live 5", "5"),
+    Doctor(".spec.replicas: chart 2, live 5", "5"), DoctorPasses(".spec.replicas: chart 2, live 5"),
     Conflicts("replicas: 0", DEFAULT, "0"),
 ])]
 #[case::an_image_needs_a_named_owner(IMAGE, &[
@@ -145,7 +145,7 @@ const SERVICE: Chart = (
 ), &[Upgrade("", "", ""), FILL, Upgrade("", ALL, "a2V5"), Upgrade("", ALL, "a2V5"), Without("a2V5")])]
 #[case::a_random_value(SECRET, &[
     Plain("{{ randAlpha 9 }}"), FILL, Doctor("ignores every later change of the chart", "a2V5/info"),
-    Says("(issuer, --keep-field)"), Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
+    Says("(issuer, --keep-field)"), DoctorPasses("--keep-field=Secret/keys:.data"),
 ])]
 #[case::only_the_listed_owners(SECRET, &[
     Upgrade("x", "", "eA==/info"), FILL,
@@ -188,7 +188,7 @@ spec: {accessModes: [ReadWriteOnce], storageClassName: {{ .Release.Namespace }},
     Kubectl(r#"patch pvc/data --subresource=status --type=merge -p {"status":{"phase":"Bound","capacity":{"storage":"8Gi"}}}"#),
     Kubectl(r#"patch pvc/data --field-manager=grower --type=merge -p {"spec":{"resources":{"requests":{"storage":"8Gi"}}}}"#),
     Doctor("fails on PersistentVolumeClaim data .spec.resources.requests.storage: chart 3Gi, live 8Gi (grower); the volume has grown", "8Gi"),
-    Doctor("fails on PersistentVolumeClaim", "8Gi"),
+    DoctorPasses("fails on PersistentVolumeClaim"),
 ])]
 #[case::a_key_that_helm_leaves_alone(SERVICE, &[
     Upgrade("till", "", "till/"),

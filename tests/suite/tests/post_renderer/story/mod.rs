@@ -18,9 +18,9 @@ use crate::{
     runs,
 };
 use Step::{
-    Apply, Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, In, Kubectl, Live,
-    Name, Owners, Paste, Plain, Prints, Refuses, Restore, Says, Server, Silent, Upgrade, Warns,
-    Without,
+    Apply, Client, Conflicts, Doctor, DoctorPasses, Driver, Earlier, Fails, Helm, Hooked, In,
+    Kubectl, Live, Name, Owners, Paste, Plain, Prints, Refuses, Restore, Says, Server, Silent,
+    Upgrade, Warns, Without,
 };
 
 pub(crate) const DEFAULT: &str = "--post-renderer belay";
@@ -53,6 +53,8 @@ pub(crate) enum Step {
     Without(&'static str),
     /// `doctor` says these words, and its one command leads to these live fields.
     Doctor(&'static str, &'static str),
+    /// `doctor` says these words, and has no warning and no command.
+    DoctorPasses(&'static str),
     /// Later steps use this storage driver of Helm.
     Driver(&'static str),
     /// Like `Upgrade`, with a pre-upgrade hook that runs this `kubectl`.
@@ -222,6 +224,10 @@ async fn play(
             ensure!(!manifest.contains(words), "{manifest}");
         }
         Doctor(words, _) => follow_doctor(release, words).await?,
+        DoctorPasses(words) => {
+            let text = ask_doctor(release, words).await?;
+            ensure!(text.contains("0 errors, 0 warnings") && !text.contains("fix:"), "{text}");
+        }
         Driver(driver) => release.driver = driver,
         Name(name) => release.name = name,
         Restore(object) => {
@@ -274,8 +280,8 @@ async fn play(
     Ok(ended)
 }
 
-/// Pastes `doctor`'s command into a shell. Without any `words`, there need not be one.
-async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
+/// Returns what `doctor` prints, which must contain `words`.
+async fn ask_doctor(release: &Release, words: &str) -> Result<String> {
     let output = Command::new(beside_test("kubectl-release")?)
         .args(["doctor", "--release", "web", "-n", &release.namespace])
         .env("KUBECONFIG", release.cluster.admin_kubeconfig())
@@ -284,10 +290,15 @@ async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
         .await?;
 
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
     ensure!(output.status.success() && text.contains(words), "{text}");
-    let needs_no_fix = words.is_empty() || text.contains("0 errors, 0 warnings");
-    ensure!(commands.len() == 1 || commands.is_empty() && needs_no_fix, "{text}");
+    Ok(text)
+}
+
+/// Pastes `doctor`'s command into a shell. Without any `words`, there need not be one.
+async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
+    let text = ask_doctor(release, words).await?;
+    let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
+    ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
 
     let Some((_, command)) = commands.first() else { return Ok(()) };
     let chart = fs::canonicalize(&release.chart)?.display().to_string();
