@@ -3,15 +3,12 @@
 use std::{fs, os::unix::fs::symlink, path::PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::{conditions::find, target::Gate};
+use belay_api::target::Gate;
 use belay_components::{Binary, Components};
 use belay_suite::{
     operator::{
         Bed,
-        support::{
-            ask_for, ended, gated, kubectl, roll, rollback, target, wait_for_release,
-            wait_for_target,
-        },
+        support::{ask_for, ended, gated, kubectl, roll, rollback, target, wait_for_release},
     },
     programs::beside_test,
 };
@@ -24,7 +21,7 @@ use crate::{
     hosted::{Scope, give_token, values},
 };
 
-const LAST_RELEASE: &str = "3ec66d92be894e4a934eee8aacbae3e97ce4ee70";
+const LAST_RELEASE: &str = "60dace5928781eb1b29672d792d4316e01c62037";
 
 /// Builds that commit's operator in the cache, and returns the folder of its sources.
 async fn build_last_release() -> Result<PathBuf> {
@@ -54,70 +51,6 @@ async fn stdout(command: &mut Command) -> Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
-/// Creates a Deployment that follows the registry's tags within a range.
-async fn follow_tags(bed: &Bed, name: &str, tag: &str, range: &str) -> Result<()> {
-    bed.push(tag).await?;
-    let repo = format!("oci://{}/{}/web", bed.world.registry.host(), bed.namespace);
-    let workload = bed.workload(name, tag).annotation("belay.dev/repo", &repo);
-    bed.create(&workload.annotation("belay.dev/range", range), "helm").await?;
-    bed.wait_for_healthy(name, tag).await.map(drop)
-}
-
-/// Writes the request of `kubectl release deploy`.
-async fn deploy(bed: &Bed, name: &str, tag: &str) -> Result<()> {
-    let now = jiff::Timestamp::now();
-    let uid = bed.deployments().get(name).await?.metadata.uid;
-    let request =
-        json!({ "id": now, "target": name, "tag": tag, "uid": uid, "time": now, "by": "ann" });
-    bed.annotate(name, "deploy", json!(request.to_string())).await
-}
-
-/// Lets the last release leave three targets behind, each because of a fault in its order of tags.
-async fn leave_targets_behind(bed: &Bed) -> Result<()> {
-    follow_tags(bed, "short", "7.4", "^7").await?;
-    follow_tags(bed, "builds", "3.6.0-r4", "^3").await?;
-    follow_tags(bed, "ticket", "884-fix-refunds", "^2").await?;
-    for (name, tag) in [("short", "7.4.3"), ("builds", "fix-login")] {
-        bed.push(tag).await?;
-        deploy(bed, name, tag).await?;
-        bed.wait_for_healthy(name, tag).await?;
-    }
-
-    for tag in ["7.4.4", "2.7.0", "3.6.0-r5"] {
-        bed.push(tag).await?;
-    }
-    bed.wait_for_healthy("builds", "3.6.0-r5").await.map(drop)
-}
-
-/// The upgrade has moved no image, and one command brings each target up to date.
-async fn catch_up(bed: &Bed) -> Result<()> {
-    let targets =
-        [("short", "7.4.3", "7.4.3", "7.4.4"), ("ticket", "884-fix-refunds", "2.7.0", "2.7.0")];
-    for (name, running, advised, newest) in targets {
-        let command = format!("kubectl release deploy {name} -n {} {advised}", bed.namespace);
-        wait_for_target(bed, name, "the advice", |status| {
-            find(&status.conditions, "NextReleaseUnclear")?
-                .message
-                .ends_with(&command)
-                .then_some(())
-        })
-        .await?;
-        assert_eq!(bed.live(name).await?, bed.image(running));
-
-        deploy(bed, name, advised).await?;
-        bed.wait_for_healthy(name, newest).await?;
-    }
-
-    assert_eq!(bed.live("builds").await?, bed.image("3.6.0-r5"));
-    ask_for(bed, rollback("to-the-fix", ""), |spec| {
-        "builds".clone_into(&mut spec.to_release_ref.target);
-    })
-    .await?;
-    ended(bed, "to-the-fix", "DeploymentSucceeded").await?;
-    assert_eq!(bed.live("builds").await?, bed.image("fix-login"));
-    Ok(())
-}
-
 #[tokio::test]
 async fn this_version_finishes_the_rollout_that_the_last_release_began() -> Result<()> {
     let earlier = build_last_release().await?;
@@ -134,8 +67,6 @@ async fn this_version_finishes_the_rollout_that_the_last_release_began() -> Resu
     let installation =
         Installation::new(values).chart(&earlier.join("charts/belay")).program(&program);
     let operator = HostedOperator::install(cluster, &bed.namespace, installation).await?;
-
-    leave_targets_behind(&bed).await?;
 
     // The earlier operator blocks 1.2.0, and begins the rollout of a hotfix below it.
     bed.release("v1.0.0").await?;
@@ -170,7 +101,6 @@ async fn this_version_finishes_the_rollout_that_the_last_release_began() -> Resu
     ended(&bed, "after", "DeploymentSucceeded").await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     roll(&bed, "v1.3.0").await?;
-    catch_up(&bed).await?;
 
     let logs = operator.logs()?;
     ensure!(!logs.contains("forbidden"), "something was refused:\n{logs}");
