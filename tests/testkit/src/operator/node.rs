@@ -1,14 +1,14 @@
 //! Runs the pods of the `belay` chart, whether `helm install`, an upgrade or a hook created them.
 //!
 //! Each scheduled pod runs as [`operator`](super) describes, with its own command, environment and
-//! ServiceAccount. It is reported Ready exactly while its process answers the readiness probe.
+//! ServiceAccount. It is reported Ready while its process answers the readiness probe.
 //! Deleting a pod ends its process, as with a kubelet. A Job's pod ends with the exit code of its
 //! process. A process that ends by itself is not started again.
 
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use k8s_openapi::api::core::v1::Pod;
@@ -25,6 +25,10 @@ use crate::{
 
 /// Interval for checking the pods and their processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Interval for probing a pod that is Ready. At `POLL_INTERVAL`, the probes would cost more than
+/// all that the operator does in a test.
+const READY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where a pod has the token of its ServiceAccount.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -97,6 +101,7 @@ async fn serve(
 ) {
     let http = reqwest::Client::builder().timeout(PROBE_TIMEOUT).build().unwrap_or_default();
     let mut running = BTreeMap::<String, RunningPod>::new();
+    let mut last_ready = BTreeMap::<String, Instant>::new();
     let mut ticker = interval(POLL_INTERVAL);
     loop {
         let pods = kubelet.all_pods();
@@ -108,10 +113,15 @@ async fn serve(
             let _ = deleted.terminate().await;
         }
 
+        last_ready.retain(|_, time| time.elapsed() < READY_PROBE_INTERVAL);
         for pod in pods.iter().filter(|pod| is_due(pod)) {
             let uid = pod.uid().unwrap_or_default();
             if let Some(hosted) = running.get(&uid) {
-                report(kubelet, &http, pod, hosted).await;
+                let is_probe_due =
+                    !last_ready.contains_key(&uid) || hosted.process.ended().is_some();
+                if is_probe_due && report(kubelet, &http, pod, hosted).await {
+                    last_ready.insert(uid, Instant::now());
+                }
                 continue;
             }
             let started = start(cluster, pod).await;
@@ -155,15 +165,20 @@ async fn start(cluster: &Cluster, pod: &Pod) -> Result<RunningPod, TestbedError>
     RunningPod::launch(cluster, &name, &namespace, &spec, None).await
 }
 
-async fn report(kubelet: &Kubelet, http: &reqwest::Client, pod: &Pod, hosted: &RunningPod) {
+/// Gives the pod the status that its process has, and returns whether it is Ready.
+async fn report(kubelet: &Kubelet, http: &reqwest::Client, pod: &Pod, hosted: &RunningPod) -> bool {
     let ended = hosted.process.ended();
-    match (&hosted.addresses, ended) {
-        (None, Some(status)) => kubelet.complete(pod, status.code().unwrap_or(137)),
-        (Some(addresses), None) if readiness::probe(http, &addresses.ready_url).await.is_ok() => {
-            kubelet.become_(pod, Fate::Ready);
+    let Some(addresses) = &hosted.addresses else {
+        match ended {
+            Some(status) => kubelet.complete(pod, status.code().unwrap_or(137)),
+            None => kubelet.become_(pod, Fate::NeverReady),
         }
-        _ => kubelet.become_(pod, Fate::NeverReady),
-    }
+        return false;
+    };
+
+    let is_ready = ended.is_none() && readiness::probe(http, &addresses.ready_url).await.is_ok();
+    kubelet.become_(pod, if is_ready { Fate::Ready } else { Fate::NeverReady });
+    is_ready
 }
 
 #[cfg(test)]
