@@ -245,7 +245,7 @@ async fn needs_pod_the_guard_closes_after_an_accepted_image(#[case] way: Way) ->
 
 /// A lent image avoids the conflict, but the guard still refuses the older image.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_loan_does_not_hide_that_the_guard_refuses_the_rollback() -> Result<()> {
+async fn exhaustive_a_loan_does_not_hide_that_the_guard_refuses_the_rollback() -> Result<()> {
     let story = Story::start("accidents", Way::Unforced, "deny").await?;
     story.update("1.0.1").await?;
 

@@ -115,7 +115,7 @@ impl Team {
 
 #[rstest]
 #[case::several_keys("written", Way::Unforced, 1)]
-#[case::several_keys_with_helm_3("written", Way::Helm3, 2)]
+#[case::exhaustive_several_keys_with_helm_3("written", Way::Helm3, 2)]
 #[case::several_containers("shapes", Way::Unforced, 3)]
 #[case::exhaustive_client_side("written", Way::ClientSide, 4)]
 #[case::exhaustive_several_containers("shapes", Way::Helm3, 5)]

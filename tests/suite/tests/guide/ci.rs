@@ -111,10 +111,14 @@ fn serve_as(runner: &Path, program: &str, content: Vec<u8>) -> Result<String> {
 }
 
 #[rstest]
+#[case::github("github", Binary::Helm4)]
+#[case::gitlab_with_helm_3("gitlab", Binary::Helm3)]
+#[case::exhaustive_github_with_helm_3("github", Binary::Helm3)]
+#[case::exhaustive_gitlab("gitlab", Binary::Helm4)]
 #[tokio::test]
 async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
-    #[values("github", "gitlab")] service: &str,
-    #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
+    #[case] service: &str,
+    #[case] helm: Binary,
 ) -> Result<()> {
     let cluster = Cluster::shared().await?;
     let folder = tempfile::tempdir()?;
@@ -208,12 +212,20 @@ async fn the_jobs_cope_with_people_and_with_the_rest_of_the_chart(
     #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
-    let stories =
-        ["people", "group", "autoscaler", "whole-chart", "image", "two-steps", "own-undo"];
+    let stories = ["people", "group", "autoscaler", "whole-chart", "image"];
     let played = stream::iter(stories).map(|name| pipelines.play(name));
     played.buffer_unordered(Load::of_this_machine().tests).try_collect::<()>().await?;
 
     pipelines.play("no-operator").await
+}
+
+#[rstest]
+#[tokio::test]
+async fn exhaustive_copies_of_earlier_jobs_keep_working(
+    #[values(Major::Three, Major::Four)] helm: Major,
+) -> Result<()> {
+    let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
+    try_join_all(["two-steps", "own-undo"].map(|name| pipelines.play(name))).await.map(drop)
 }
 
 #[rstest]
