@@ -395,7 +395,10 @@ enum Change {
 }
 
 #[rstest]
+#[case::without_crashes(false)]
+#[case::searches_with_crashes(true)]
 fn a_group_moves_only_after_its_one_migration(
+    #[case] is_crashing: bool,
     #[values(
         Change::None,
         Change::FirstMemberJoinsAhead,
@@ -404,7 +407,6 @@ fn a_group_moves_only_after_its_one_migration(
     )]
     change: Change,
     #[values(false, true)] succeeds: bool,
-    #[values(false, true)] is_crashing: bool,
 ) {
     let mut group = Group { is_crashing, ..Group::migrating() };
     group.publish("1.1.0");

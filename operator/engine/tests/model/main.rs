@@ -37,7 +37,6 @@ mod restore;
 mod rules;
 mod scenarios;
 mod searches;
-mod situations;
 mod strategy;
 mod trouble;
 mod truth;

@@ -247,7 +247,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn hostile_facts_still_give_a_valid_plan(
+    fn searches_for_facts_that_give_an_invalid_plan(
         situation in any::<Index>(),
         corruptions in vec(any::<(Index, Index, bool)>(), 1..8),
         later in prop_oneof![Just(0_i64), Just(61), Just(700), Just(100_000), Just(-50_000)],

@@ -3,6 +3,7 @@
 
 mod cuts;
 mod numbering;
+mod situations;
 
 use crate::random::Sequence;
 

@@ -14,7 +14,7 @@ pub(crate) enum Group {
     Units,
     /// The examples in doc comments. Needs only Rust.
     Examples,
-    /// The slow searches in the operator's model. Needs only Rust.
+    /// The slow searches in the operator's rules. Needs only Rust.
     Searches,
     /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build.
     /// Needs git, `unshare` and user namespaces.
