@@ -33,7 +33,7 @@ impl Turn {
 /// What one webhook has heard.
 #[derive(Debug, Default)]
 pub struct Chat {
-    /// Each subject's last failure or rollback, until an update succeeds.
+    /// Each subject's last failure or rollback, until the first other event after an update.
     setbacks: BTreeMap<Subject, Setback>,
     /// For each group, the news that all its members report, by its kind and its version.
     group_news: BTreeMap<Subject, BTreeMap<(EventKind, Option<String>), GroupNews>>,
@@ -58,6 +58,9 @@ impl Chat {
                 // The lines of one subject stay in the order of time.
                 if !setback.is_under_way() {
                     turns.extend(setback.tell());
+                }
+                if setback.is_updated() {
+                    self.setbacks.remove(&event.subject());
                 }
             }
 
@@ -87,8 +90,7 @@ impl Chat {
         }
 
         if event.kind == EventKind::Succeeded {
-            let earlier = self.setbacks.remove(&event.subject());
-            turns.extend(earlier.and_then(|mut earlier| earlier.tell()));
+            turns.extend(self.setbacks.get_mut(&event.subject()).and_then(Setback::add_update));
         }
         turns.push(Turn::for_group(event.clone()));
     }
@@ -132,5 +134,38 @@ fn add_or_join(event: &Event, turns: &mut Vec<Turn>) {
         last.others.push(event.target.clone());
     } else {
         turns.push(Turn::new(event.clone()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+    use EventKind::{Failed, Resumed, Stalled, Succeeded};
+
+    /// An event about a commit that Helm has deployed. Only its first stall is left to the job.
+    fn event(kind: EventKind, is_after_update: bool) -> Event {
+        let mut event = Event { reason: "Broken".to_owned(), ..Event::example(kind, "web") };
+        if matches!(kind, Stalled | Resumed) {
+            event.from.clone_from(&event.to);
+        }
+        event.situation.is_left_to_job = kind == Resumed || !is_after_update;
+        event
+    }
+
+    #[rstest]
+    #[case::the_stall_ends_first(&[Resumed, Succeeded], &[Succeeded])]
+    #[case::the_update_succeeds_first(&[Succeeded, Resumed], &[Succeeded])]
+    #[case::a_later_stall(&[Succeeded, Stalled, Resumed], &[Succeeded, Stalled, Resumed])]
+    fn a_commit_that_recovers_gets_one_line(
+        #[case] later: &[EventKind],
+        #[case] expected: &[EventKind],
+    ) {
+        let mut chat = Chat::default();
+        chat.hear(&[event(Failed, false), event(Stalled, false)]);
+
+        let turns = later.iter().flat_map(|kind| chat.hear(&[event(*kind, true)]));
+        assert_eq!(turns.map(|turn| turn.event.kind).collect::<Vec<_>>(), expected);
     }
 }

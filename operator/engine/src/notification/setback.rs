@@ -20,6 +20,8 @@ enum Stage {
     Stuck,
     /// All members run an earlier version.
     RolledBack,
+    /// An update has succeeded since, to a later version or to this one.
+    Updated,
 }
 
 /// One try of a version that has gone wrong, on a target or in a group.
@@ -69,6 +71,10 @@ impl Setback {
         self.stage == Stage::Begun
     }
 
+    pub(super) fn is_updated(&self) -> bool {
+        self.stage == Stage::Updated
+    }
+
     /// Whether an event is about this try. A target that reports something again has begun another.
     pub(super) fn includes(&self, event: &Event) -> bool {
         use StalledReason::{Broken, MigrationFailed, RollbackFailed};
@@ -77,7 +83,9 @@ impl Setback {
         let is_first = !self.reports.contains(&(event.target.clone(), event.kind));
         let is_same_version = abandoned_version(event) == Some(&self.version);
         match event.kind {
+            // The stall may end a moment after the next update has succeeded.
             EventKind::Resumed => event.situation.is_left_to_job && is_first,
+            _ if self.is_updated() => false,
             EventKind::Restored => event.from.as_ref() == Some(&self.version) && is_first,
             EventKind::Stalled => {
                 is_open
@@ -147,7 +155,7 @@ impl Setback {
     /// Takes in the end of a failure that was left to Helm. Helm returns all members at once, so
     /// the first one speaks for the group. A later commit gets its line once it is healthy.
     fn add_end(&mut self, event: &Event, returned_to: Option<&String>) -> Option<Turn> {
-        if self.stage == Stage::RolledBack {
+        if matches!(self.stage, Stage::RolledBack | Stage::Updated) {
             return None;
         }
         let failure = self.tell();
@@ -164,6 +172,12 @@ impl Setback {
             });
         }
         failure
+    }
+
+    /// Takes in that an update has succeeded, and returns the line that is still untold.
+    pub(super) fn add_update(&mut self) -> Option<Turn> {
+        self.stage = Stage::Updated;
+        self.tell()
     }
 
     fn get_stuck(&mut self, mut event: Event) {
