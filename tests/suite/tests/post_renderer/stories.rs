@@ -145,7 +145,7 @@ const SERVICE: Chart = (
 ), &[Upgrade("", "", ""), FILL, Upgrade("", ALL, "a2V5"), Upgrade("", ALL, "a2V5"), Without("a2V5")])]
 #[case::a_random_value(SECRET, &[
     Plain("{{ randAlpha 9 }}"), FILL, Doctor("ignores every later change of the chart", "a2V5/info"),
-    Says("(issuer, --keep-field)"), DoctorPasses("--keep-field=Secret/keys:.data"),
+    Says("(issuer, --keep-field)"), Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
 ])]
 #[case::only_the_listed_owners(SECRET, &[
     Upgrade("x", "", "eA==/info"), FILL,
@@ -188,7 +188,7 @@ spec: {accessModes: [ReadWriteOnce], storageClassName: {{ .Release.Namespace }},
     Kubectl(r#"patch pvc/data --subresource=status --type=merge -p {"status":{"phase":"Bound","capacity":{"storage":"8Gi"}}}"#),
     Kubectl(r#"patch pvc/data --field-manager=grower --type=merge -p {"spec":{"resources":{"requests":{"storage":"8Gi"}}}}"#),
     Doctor("fails on PersistentVolumeClaim data .spec.resources.requests.storage: chart 3Gi, live 8Gi (grower); the volume has grown", "8Gi"),
-    DoctorPasses("fails on PersistentVolumeClaim"),
+    Doctor("fails on PersistentVolumeClaim", "8Gi"),
 ])]
 #[case::a_key_that_helm_leaves_alone(SERVICE, &[
     Upgrade("till", "", "till/"),
