@@ -12,6 +12,7 @@ use crate::{
     operator::Crash,
     rules::tag,
     scenarios::ready,
+    searches,
     world::{REPOSITORY, World, at, image, value_mut},
 };
 
@@ -91,7 +92,7 @@ fn accept_image(web: &mut World, commit: &str) {
 
 #[rstest]
 fn a_return_to_an_earlier_commit_blocks_the_one_that_was_left(
-    #[values(0, 1, 2)] style: usize,
+    #[values(0, searches(1), searches(2))] style: usize,
     #[values(roll_back, undo, set_image, accept_image)] go_back: fn(&mut World, &str),
 ) {
     let commits @ [_, good, bad, crashing, fix] = COMMITS[style];
@@ -114,7 +115,7 @@ fn a_return_to_an_earlier_commit_blocks_the_one_that_was_left(
 
 #[rstest]
 fn an_old_commit_that_helm_writes_is_repaired(
-    #[values(0, 1, 2)] style: usize,
+    #[values(0, searches(1), searches(2))] style: usize,
     #[values(false, true)] is_group: bool,
 ) {
     let commits @ [first, _, running, ..] = COMMITS[style];
@@ -129,7 +130,7 @@ fn an_old_commit_that_helm_writes_is_repaired(
 
 #[rstest]
 fn an_old_job_cannot_downgrade(
-    #[values(0, 1, 2)] style: usize,
+    #[values(0, searches(1), searches(2))] style: usize,
     #[values(false, true)] is_group: bool,
 ) {
     let commits @ [first, second, running, next, _] = COMMITS[style];
@@ -145,7 +146,7 @@ fn an_old_job_cannot_downgrade(
 
 #[rstest]
 fn a_commit_that_a_rollback_has_skipped_is_refused(
-    #[values(0, 1, 2)] style: usize,
+    #[values(0, searches(1), searches(2))] style: usize,
     #[values(false, true)] is_group: bool,
 ) {
     let commits @ [first, skipped, _, fix, next] = COMMITS[style];
@@ -163,7 +164,7 @@ fn a_commit_that_a_rollback_has_skipped_is_refused(
 
 #[rstest]
 fn a_new_commit_that_a_tool_writes_stays_and_its_old_one_is_repaired(
-    #[values(0, 1, 2)] style: usize,
+    #[values(0, searches(1), searches(2))] style: usize,
     #[values("helm", "kubectl-client-side-apply")] tool: &str,
 ) {
     let [first, second, third, deployed, last] = COMMITS[style];
@@ -254,7 +255,9 @@ fn a_request_does_not_wait_for_a_rollout_of_new_values(#[values(false, true)] is
 }
 
 #[rstest]
-fn a_group_rolls_a_crashing_commit_back_and_takes_the_fix(#[values(0, 1, 2)] style: usize) {
+fn a_group_rolls_a_crashing_commit_back_and_takes_the_fix(
+    #[values(0, searches(1), searches(2))] style: usize,
+) {
     let commits @ [_, _, running, crashing, fix] = COMMITS[style];
     let mut shop = shop_with(commits, true);
     shop.members[1].crashing.insert(image(crashing));

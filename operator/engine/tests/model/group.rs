@@ -11,6 +11,7 @@ use crate::{
     namespace::Namespace as Group,
     promises::{FOREIGN, WINDOW, is_open},
     scenarios::{ready, world},
+    searches,
     world::{World, image, origin, value_mut},
 };
 
@@ -98,7 +99,7 @@ impl Group {
 }
 
 #[rstest]
-fn a_good_release_reaches_the_cron_job_last(#[values(false, true)] is_crashing: bool) {
+fn a_good_release_reaches_the_cron_job_last(#[values(false, searches(true))] is_crashing: bool) {
     let mut group = Group { is_crashing, ..Group::new() };
     group.publish("1.1.0");
     group.work(30).unwrap();
@@ -163,7 +164,7 @@ enum Cause {
 fn all_members_follow_a_rollback_and_allow_on_the_first_frees_them_all(
     #[values(Cause::Crash, Cause::Rollback, Cause::RollbackOfCronJob, Cause::Undo, Cause::Helm)]
     cause: Cause,
-    #[values(false, true)] is_crashing: bool,
+    #[values(false, searches(true))] is_crashing: bool,
 ) {
     let mut group = Group { is_crashing, ..Group::new() };
     let first = if cause == Cause::RollbackOfCronJob { REPORT } else { JOBS };
@@ -223,7 +224,7 @@ fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
 
 #[rstest]
 fn a_group_takes_the_digest_that_was_migrated_and_returns_from_one_that_crashes(
-    #[values(false, true)] is_crashing: bool,
+    #[values(false, searches(true))] is_crashing: bool,
 ) {
     let mut group = Group { is_crashing, ..Group::migrating_with(World::follow_fixed_tag) };
     group.members[JOBS].crashing.insert(image("1.2.0"));
@@ -395,10 +396,7 @@ enum Change {
 }
 
 #[rstest]
-#[case::without_crashes(false)]
-#[case::searches_with_crashes(true)]
 fn a_group_moves_only_after_its_one_migration(
-    #[case] is_crashing: bool,
     #[values(
         Change::None,
         Change::FirstMemberJoinsAhead,
@@ -407,6 +405,7 @@ fn a_group_moves_only_after_its_one_migration(
     )]
     change: Change,
     #[values(false, true)] succeeds: bool,
+    #[values(false, searches(true))] is_crashing: bool,
 ) {
     let mut group = Group { is_crashing, ..Group::migrating() };
     group.publish("1.1.0");
@@ -568,7 +567,9 @@ fn every_member_tells_the_same_about_the_schema(
 }
 
 #[rstest]
-fn an_approval_that_reached_half_a_group_moves_nobody(#[values(false, true)] is_crashing: bool) {
+fn an_approval_that_reached_half_a_group_moves_nobody(
+    #[values(false, searches(true))] is_crashing: bool,
+) {
     let mut group = Group { is_crashing, ..Group::migrating() };
     group.members.iter_mut().for_each(|member| member.annotate("approval", Some("all")));
     group.publish("1.1.0");
@@ -587,7 +588,7 @@ fn an_approval_that_reached_half_a_group_moves_nobody(#[values(false, true)] is_
 #[rstest]
 fn a_group_that_has_begun_finishes_outside_its_window(
     #[values(false, true)] migrates: bool,
-    #[values(false, true)] is_crashing: bool,
+    #[values(false, searches(true))] is_crashing: bool,
 ) {
     let mut group =
         Group { is_crashing, ..if migrates { Group::migrating() } else { Group::new() } };
@@ -636,7 +637,7 @@ impl Group {
 #[rstest]
 fn a_new_member_joins_its_group_and_goes_back_with_it(
     #[values(None, Some("1.0.0"))] on_its_node: Option<&str>,
-    #[values(false, true)] is_crashing: bool,
+    #[values(false, searches(true))] is_crashing: bool,
 ) {
     let mut group = Group { is_crashing, ..waiting_group() };
     group.members[WEB].cached = on_its_node.map(str::to_owned);

@@ -14,6 +14,7 @@ use crate::{
     events::HELM_RELEASE,
     namespace::{HOUR, Namespace},
     scenarios::ready,
+    searches,
     world::{at, image},
 };
 
@@ -77,7 +78,7 @@ impl Namespace {
 
 #[rstest]
 fn a_failed_commit_is_blocked_until_a_person_allows_it(
-    #[values(0, 1, 2)] style: usize,
+    #[values(0, searches(1), searches(2))] style: usize,
     #[values(false, true)] is_group: bool,
 ) {
     let commits @ [first, running, failing, next, _] = COMMITS[style];

@@ -125,6 +125,11 @@ const RARE_COVERAGE: &[&str] = &[
     "Stalled TugOfWar",
 ];
 
+/// Marks a value of a table that only CI plays. It works by becoming part of the test's name.
+fn searches<T>(value: T) -> T {
+    value
+}
+
 #[expect(clippy::disallowed_methods, reason = "a long run chooses its seeds")]
 fn number_from_env(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())

@@ -11,6 +11,7 @@ use crate::{
     deploy::{FORCED, PLAIN, alone, group},
     namespace::Namespace,
     scenarios::ready,
+    searches,
     world::{World, image, value_mut},
 };
 
@@ -56,7 +57,7 @@ impl Namespace {
 
 #[rstest]
 fn two_releases_follow_a_ticket_or_a_date(
-    #[values(alone(), group())] mut shop: Namespace,
+    #[values(alone(), searches(group()))] mut shop: Namespace,
     #[values(
         "517-repair-checkout",
         "517",
@@ -100,14 +101,16 @@ fn a_migration_runs_although_its_template_has_a_ticket() {
 }
 
 #[rstest]
-fn a_release_replaces_its_preview(#[values(alone(), group())] mut shop: Namespace) {
+fn a_release_replaces_its_preview(#[values(alone(), searches(group()))] mut shop: Namespace) {
     shop.choose("1.1.0-pr12");
     assert_eq!(shop.outcome_of_release("1.0.1"), "1.1.0-pr12");
     assert_eq!(shop.outcome_of_release("1.1.0"), "1.1.0");
 }
 
 #[rstest]
-fn a_crashing_preview_does_not_block_its_release(#[values(alone(), group())] mut shop: Namespace) {
+fn a_crashing_preview_does_not_block_its_release(
+    #[values(alone(), searches(group()))] mut shop: Namespace,
+) {
     shop.push_image("1.1.0-pr12");
     shop.members[0].crashing.insert(image("1.1.0-pr12"));
     assert_eq!(shop.outcome_of("1.1.0-pr12", PLAIN), "1.0.0");
@@ -119,7 +122,7 @@ fn a_crashing_preview_does_not_block_its_release(#[values(alone(), group())] mut
 #[case::released(Namespace::publish)]
 #[case::only_pushed(Namespace::push_image)]
 fn a_release_that_existed_does_not_replace_a_fix_on_top_of_it(
-    #[values(alone(), group())] mut shop: Namespace,
+    #[values(alone(), searches(group()))] mut shop: Namespace,
     #[case] exist: fn(&mut Namespace, &str),
 ) {
     shop.is_frozen = true;
@@ -134,7 +137,7 @@ fn a_release_that_existed_does_not_replace_a_fix_on_top_of_it(
 
 #[rstest]
 fn a_preview_that_an_older_belay_recorded_stays_and_the_target_says_so(
-    #[values(alone(), group())] mut shop: Namespace,
+    #[values(alone(), searches(group()))] mut shop: Namespace,
 ) {
     shop.choose("1.1.0-pr12");
     shop.members.iter_mut().for_each(|member| member.record_as_old_operator("1.1.0"));
@@ -148,7 +151,7 @@ fn a_preview_that_an_older_belay_recorded_stays_and_the_target_says_so(
 
 #[rstest]
 fn a_ticket_that_an_older_belay_took_for_a_version_needs_one_command(
-    #[values(alone(), group())] mut shop: Namespace,
+    #[values(alone(), searches(group()))] mut shop: Namespace,
 ) {
     let ticket = "517-repair-checkout";
     shop.choose(ticket);
@@ -199,7 +202,7 @@ fn a_short_tag_that_stands_for_a_longer_one_is_not_deployed() {
 
 #[rstest]
 fn a_rollback_to_a_hotfix_blocks_only_the_versions_above_it(
-    #[values(alone(), group())] mut shop: Namespace,
+    #[values(alone(), searches(group()))] mut shop: Namespace,
     #[values("517-repair-checkout", "fix.login")] hotfix: &str,
 ) {
     shop.choose(hotfix);
@@ -215,7 +218,7 @@ fn a_rollback_to_a_hotfix_blocks_only_the_versions_above_it(
 #[case("~1.0", "2.0.0", "~2.0")]
 #[case(">=1, <2", "2.0.0-hotfix", "^2")]
 fn a_version_above_the_range_names_a_range_that_works(
-    #[values(alone(), group())] mut shop: Namespace,
+    #[values(alone(), searches(group()))] mut shop: Namespace,
     #[case] range: &str,
     #[case] tag: &str,
     #[case] advised: &str,
