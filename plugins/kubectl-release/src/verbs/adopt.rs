@@ -192,19 +192,11 @@ fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
         row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
 
-    // Predict the next `helm upgrade` as it will be once the operator alone owns the images.
-    let helm_release = HelmRelease::from_records(&target.live, &target.snapshot.helm_records);
-    let owners = [Identity::applier(&target.live.operator_manager)];
-    for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
+    let Target { snapshot, live, prefix, .. } = target;
+    let helm_release = HelmRelease::from_records(live, &snapshot.helm_records);
+    for container in followed_containers(snapshot, live, prefix) {
         let image = &container.image;
-        let forecast = Forecast::assuming(
-            &helm_release,
-            &target.live,
-            container,
-            image,
-            &owners,
-            &target.prefix,
-        );
+        let forecast = Forecast::after_apply(&helm_release, live, container, image, prefix);
         for line in forecast.map(|forecast| forecast.lines()).unwrap_or_default() {
             lines.push(row("helm, then", line));
         }

@@ -251,16 +251,15 @@ fn check_helm_upgrade(
 
     apply_guard(&mut forecast, &guard);
 
-    let plain = [&forecast.helm3, &forecast.helm4];
     let with_belay = [&forecast.helm3_with_belay, &forecast.helm4_with_belay];
     let belay_fails = with_belay
         .iter()
         .any(|outcome| !outcome.keeps_image() && !matches!(outcome, UpgradeOutcome::Unknown(_)));
-    let belay_keeps_it = with_belay.iter().all(|outcome| outcome.keeps_image());
+    let belay_keeps_it = forecast.is_kept_with_belay();
     // If the last revision passed through `belay`, the next one probably will too. What plain Helm
     // would do is then no reason for a warning.
     let uses_belay = matches!(helm_release, HelmRelease::Release(record) if used_belay(record));
-    let is_safe = uses_belay || plain.iter().all(|outcome| outcome.keeps_image());
+    let is_safe = uses_belay || forecast.is_kept_by_plain_helm();
     let level = if belay_fails {
         Level::Error
     } else if guard.protects() || (belay_keeps_it && is_safe) {

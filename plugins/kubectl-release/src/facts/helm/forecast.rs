@@ -38,6 +38,19 @@ impl Forecast {
         Self::assuming(helm_release, live, container, &container.image, &container.owners, prefix)
     }
 
+    /// Forecasts for the time after the operator has applied `image`. The operator then owns the
+    /// image alone, whoever owns it now.
+    pub fn after_apply(
+        helm_release: &HelmRelease,
+        live: &LiveWorkload,
+        container: &LiveContainer,
+        image: &str,
+        prefix: &AnnotationPrefix,
+    ) -> Option<Self> {
+        let owners = [Identity::applier(&live.operator_manager)];
+        Self::assuming(helm_release, live, container, image, &owners, prefix)
+    }
+
     /// Forecasts for a container as if it had `image` and `owners`. Returns `None` if Helm did not
     /// install the workload.
     pub fn assuming(
@@ -87,12 +100,14 @@ impl Forecast {
         })
     }
 
-    /// Whether Helm keeps the image with the post-renderer, and may not keep it otherwise.
-    pub fn needs_post_renderer(&self) -> bool {
-        let is_kept_anyway = self.helm3.keeps_image() && self.helm4.keeps_image();
-        !is_kept_anyway
-            && self.helm3_with_belay.keeps_image()
-            && self.helm4_with_belay.keeps_image()
+    /// Whether both Helms keep the image without the post-renderer.
+    pub fn is_kept_by_plain_helm(&self) -> bool {
+        self.helm3.keeps_image() && self.helm4.keeps_image()
+    }
+
+    /// Whether both Helms keep the image with the post-renderer.
+    pub fn is_kept_with_belay(&self) -> bool {
+        self.helm3_with_belay.keeps_image() && self.helm4_with_belay.keeps_image()
     }
 
     /// Formats the forecast, merging equal outcomes into one line.

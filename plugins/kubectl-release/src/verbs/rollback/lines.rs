@@ -2,7 +2,6 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_engine::advice::{advice_against_upgrade, condition_with_suspect};
-use belay_ownership::Identity;
 
 use crate::{
     facts::{
@@ -65,13 +64,11 @@ fn needs_post_renderer(target: &Target, plan: &RollbackPreview) -> bool {
         return false;
     }
 
-    // The rollback makes the operator the owner of each image, whoever owns it now.
-    let owners = [Identity::applier(&live.operator_manager)];
     let containers = followed_containers(snapshot, live, prefix);
     let mut forecasts = containers.iter().zip(&plan.changes).filter_map(|(container, change)| {
-        Forecast::assuming(&helm_release, live, container, &change.to, &owners, prefix)
+        Forecast::after_apply(&helm_release, live, container, &change.to, prefix)
     });
-    forecasts.any(|forecast| forecast.needs_post_renderer())
+    forecasts.any(|forecast| forecast.is_kept_with_belay() && !forecast.is_kept_by_plain_helm())
 }
 
 /// Warns that the rollback is unlikely to help, if the operator suspects a Helm upgrade.
