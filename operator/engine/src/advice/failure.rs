@@ -38,11 +38,22 @@ pub fn failure(release: &Release) -> Option<&str> {
     }
 }
 
-/// Describes a failure as the cause of a rollback: `2.0.0 failed: no such image`. If the version
-/// was not at fault, the sentence says that too.
+/// The reason that the operator gives for a rollback: `2.0.0 failed: no such image`.
+pub(crate) fn rollback_reason(version: &str, cause: &str) -> String {
+    format!("{version} failed: {cause}")
+}
+
+/// The cause in the operator's reason for a rollback. Returns `None` for any other reason, such as
+/// one that a person has given.
+pub fn cause_in_reason<'a>(version: &str, reason: &'a str) -> Option<&'a str> {
+    reason.strip_prefix(&rollback_reason(version, ""))
+}
+
+/// Describes a Release's failure as the reason for a rollback. If the version was not at fault, the
+/// sentence says that too.
 pub fn failure_sentence(version: &str, release: &Release) -> Option<String> {
     let failure = failure(release)?;
-    let sentence = format!("{version} failed: {failure}");
+    let sentence = rollback_reason(version, failure);
 
     match excuse(release) {
         Some(excuse) if !failure.contains(&excuse.message) => {

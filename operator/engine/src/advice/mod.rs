@@ -13,9 +13,13 @@ mod suggestion;
 
 use belay_api::NextStep;
 
+pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
-    failure::{advice_against_upgrade, condition_with_suspect, failure, failure_sentence, remedy},
+    failure::{
+        advice_against_upgrade, cause_in_reason, condition_with_suspect, failure, failure_sentence,
+        remedy,
+    },
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
     suggestion::{ShownStep, Suggestion},

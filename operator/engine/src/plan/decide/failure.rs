@@ -18,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Rule, decide_to_write};
 use crate::{
+    advice::rollback_reason,
     history::{
         analysis_failure, condition, has_ended, has_failed, is_unavailable, is_written_by_other,
         last_activation, must_roll_back, name, open_activation, rollback_name, tag,
@@ -92,7 +93,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         && !is_written_by_other(active)
         && must_roll_back(active);
     if wants_rollback && !target.destinations(active).is_empty() {
-        let reason = format!("{tag} failed: {cause}");
+        let reason = rollback_reason(tag, cause);
         let rollback = target.history.new_rollback(active, open.ordinal, &reason);
         return decide_to_write(Step::CreateRollback(Box::new(rollback)));
     }

@@ -9,7 +9,7 @@ use belay_api::{
     values::{NamedValue as _, parse},
 };
 use belay_engine::{
-    advice::failure,
+    advice::{cause_in_reason, failure},
     history::{self, activations, condition, images, last_activation, revision},
     stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator},
 };
@@ -250,7 +250,7 @@ fn describe_rollback(from: &str, reason: Option<&str>) -> String {
     let Some(reason) = reason else { return format!("rolled back from {from}") };
 
     // The operator's own reasons begin with the version too.
-    match reason.strip_prefix(&format!("{from} failed: ")) {
+    match cause_in_reason(from, reason) {
         Some(cause) => format!("rolled back from {from}, which failed: {cause}"),
         None => format!("rolled back from {from}: {reason}"),
     }
