@@ -6,6 +6,7 @@
 
 use std::{
     collections::BTreeMap,
+    convert::Infallible,
     future::pending,
     time::{Duration, Instant},
 };
@@ -119,13 +120,20 @@ async fn play(
             || matches!(&rule.fault, Fault::Answer(answer) if answer.status == 403));
 
     let scene = Scene::open(scenario, settings, Some(Disturbance::Fault(rule))).await?;
-    let play = async {
+    let steps = async {
         tokio::select! {
             end = (scenario.play)(&scene) => end?,
             Ok(()) = gave_up(&scene), if may_give_up => {}
-            () = end_outage(&scene) => {}
         }
         if is_reference || faults(&scene.calls()) == 0 { scene.pause().await } else { Ok(()) }
+    };
+    // The first fault may hit a write that follows the scenario's last step. That outage must end
+    // too, or the operator's retries would add up while the test waits for it to be idle.
+    let play = async {
+        tokio::select! {
+            end = steps => end,
+            never = end_outage(&scene) => match never {},
+        }
     };
     let end = scene.run(play, |error| error).await;
 
@@ -140,7 +148,7 @@ async fn play(
 }
 
 /// Removes the fault once it has lasted for [`OUTAGE`]. It never returns.
-async fn end_outage(scene: &Scene) {
+async fn end_outage(scene: &Scene) -> Infallible {
     let mut began = None;
     let over = wait::until("the outage to end", 10 * wait::SOON, || {
         let is_over =
@@ -150,7 +158,7 @@ async fn end_outage(scene: &Scene) {
     if over.await.is_ok() {
         scene.plan.clear();
     }
-    pending::<()>().await;
+    pending().await
 }
 
 /// Waits until a failed Rollback or the stalled target names the fault in its status.
