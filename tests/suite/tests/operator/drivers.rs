@@ -511,9 +511,11 @@ mod exhaustive {
                 status.deployment_id.clone()
             })
             .await?;
-            // While another target's 429 holds the client back, a poll makes no call.
-            bed.wait("the first poll", || async {
-                ensure!(relay.calls(target).count(&Calls::any().segment("statuses")) > 0, "none");
+            // While another target's 429 holds the client back, a poll makes no call. And a poll
+            // that is still on its way would see the success, so that no second one would follow.
+            bed.wait("the answer to the first poll", || async {
+                let polls = relay.calls(target).of(&Calls::any().segment("statuses"));
+                ensure!(polls.calls().iter().any(Call::is_taken), "none");
                 Ok(())
             })
             .await?;
