@@ -67,6 +67,18 @@ pub fn reports_outage(status: &TargetStatus) -> bool {
     find(&status.conditions, "Ready").is_some_and(|ready| ready.message.contains(UNAVAILABLE))
 }
 
+/// The start of the message of `ApplyRefused`, if the operator lacks the permission.
+pub const LACKS_PERMISSION: &str = "RBAC does not let the operator update the workload";
+
+/// Part of the message of `SourceUnavailable`.
+pub const PROXY_REFUSES_PASSWORD: &str = "the proxy has refused the password (407)";
+
+/// Whether a target is stalled because RBAC has refused the operator's update.
+pub fn reports_lack_of_permission(status: &TargetStatus) -> bool {
+    find(&status.conditions, "Stalled")
+        .is_some_and(|stalled| stalled.message.starts_with(LACKS_PERMISSION))
+}
+
 const GROUP_PRINCIPAL: &str = "group ";
 
 /// The `initiatedBy.principal` of an automatic Rollback that follows another member of the group.

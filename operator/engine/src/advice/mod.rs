@@ -7,6 +7,7 @@
 
 mod explanation;
 mod failure;
+mod own_chart;
 mod placeholders;
 mod steps;
 mod suggestion;
@@ -20,6 +21,7 @@ pub use self::{
         advice_against_upgrade, cause_in_reason, condition_with_suspect, failure, failure_sentence,
         remedy,
     },
+    own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES, reminder_after},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
     suggestion::{ShownStep, Suggestion},

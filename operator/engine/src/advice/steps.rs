@@ -13,9 +13,15 @@ use belay_api::{
 
 use super::{
     DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
-    condition_with_suspect, failure::UNDO_VALUES, remedy,
+    condition_with_suspect,
+    failure::UNDO_VALUES,
+    own_chart::{CORRECT_PROXY_PASSWORD, RESTORE_ROLES},
+    remedy,
 };
-use crate::history::{excuse, is_proven, reason, tag};
+use crate::{
+    history::{excuse, is_proven, reason, tag},
+    stored::{PROXY_REFUSES_PASSWORD, reports_lack_of_permission},
+};
 
 /// What the next steps for one target depend on.
 #[derive(Debug, Clone, Copy)]
@@ -67,6 +73,26 @@ impl Adviser<'_> {
             }
             _ => Suggestion::Kubectl(command),
         })
+    }
+
+    /// The steps for the target's stall. Those of its reason are for the usual cause, so they give
+    /// way if the status shows another one.
+    pub fn steps_for_stall(&self) -> Vec<Suggestion> {
+        let Some(stalled) = find(&self.status.conditions, "Stalled") else { return Vec::new() };
+        let step = match self.stall() {
+            _ if reports_lack_of_permission(self.status) => RESTORE_ROLES,
+            Some(StalledReason::ApplyRefused) if self.planned_step().is_some() => NextStep::Why,
+            Some(StalledReason::SourceUnavailable)
+                if stalled.message.contains(PROXY_REFUSES_PASSWORD) =>
+            {
+                CORRECT_PROXY_PASSWORD
+            }
+            Some(reason) => {
+                return Explanation::from_reason(reason).suggestions(&self.placeholders);
+            }
+            None => return Vec::new(),
+        };
+        vec![step.into()]
     }
 
     fn stall(&self) -> Option<StalledReason> {

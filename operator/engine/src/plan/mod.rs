@@ -57,6 +57,7 @@ pub use self::{
     output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, plan_pipeline},
+    read_only::command_to_end_pause,
     step::{PauseIntent, RecordKind, Step},
     target_view::NoTarget,
 };

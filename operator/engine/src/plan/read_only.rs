@@ -3,7 +3,12 @@
 //! It is treated as in the mode `observe`, but Belay writes only its own records. So it cannot even
 //! end what it began while the namespace was listed, and tells a person how to do that.
 
-use belay_api::{annotations::AnnotationKey, reasons::Rejection, target::Note};
+use belay_api::{
+    AnnotationPrefix,
+    annotations::AnnotationKey,
+    reasons::Rejection,
+    target::{Note, PauseStatus},
+};
 
 use super::{
     Plan, StageOutcome, Step,
@@ -15,6 +20,7 @@ use super::{
     target_view::Target,
 };
 use crate::{
+    advice::in_namespace,
     history::{has_started, is_healthy, is_system, is_written_by_other, open_activation, tag},
     message::Message,
     observed::PauseKind,
@@ -56,10 +62,10 @@ fn update_policy(target: &Target<'_>, why: &str) -> Option<Step> {
 /// Advises handing the image back to Helm, if Belay has updated it.
 fn how_to_leave(target: &Target<'_>) -> Option<String> {
     target.release_annotation()?;
-    let name = &target.settings.target;
     Some(format!(
-        "until then, an old image that Helm puts back stays, so hand the image over with `kubectl \
-         release values --write` and `kubectl release leave {name}`"
+        "until then, an old image that Helm puts back stays; to hand the image over to Helm, write \
+         the running version into your values, and run `{}`",
+        target.plugin_command("leave")
     ))
 }
 
@@ -74,17 +80,25 @@ fn describe_leftovers(target: &Target<'_>, why: &str) -> Option<Message> {
 fn left_pause(target: &Target<'_>) -> Option<Message> {
     let keep_stored = false;
     let pause = pause::status(target, keep_stored)?;
-    let name = &pause.scaled_object;
-    let keda_key = PauseKind::from_mode(pause.mode.known()?)?.key();
+    let command =
+        command_to_end_pause(&pause, &target.observed.namespace, &target.operator.prefix)?;
+    let cause = format!("the ScaledObject {} is still paused", pause.scaled_object);
+    Some(Message::with_command(cause, command))
+}
 
-    let prefix = &target.operator.prefix;
-    let command = format!(
-        "kubectl annotate scaledobject {name} -n {} {keda_key}- {}- {}-",
-        target.observed.namespace,
+/// The command with which a person ends one of Belay's pauses.
+pub fn command_to_end_pause(
+    pause: &PauseStatus,
+    namespace: &str,
+    prefix: &AnnotationPrefix,
+) -> Option<String> {
+    Some(format!(
+        "kubectl annotate scaledobject {} {}- {}- {}-",
+        in_namespace(&pause.scaled_object, Some(namespace)),
+        PauseKind::from_mode(pause.mode.known()?)?.key(),
         prefix.key(AnnotationKey::PauseOwner),
         prefix.key(AnnotationKey::PauseExpires),
-    );
-    Some(Message::with_command(format!("the ScaledObject {name} is still paused"), command))
+    ))
 }
 
 /// A rollout that succeeds ends by itself, and so does this message.
@@ -98,7 +112,7 @@ fn left_rollout(target: &Target<'_>) -> Option<Message> {
     // Undoing a rollback would bring back the version that has failed.
     let (remedy, verb) = match target.history.rollback_to(active) {
         Some(_) => ("Kubernetes goes on with it", "status"),
-        None => ("if its pods fail, go back with `kubectl rollout undo`", "undo"),
+        None => ("if its pods fail, undo it", "undo"),
     };
     let workload = format!("{}/{}", target.workload.kind.to_lowercase(), target.workload.name);
     Some(Message::with_command(

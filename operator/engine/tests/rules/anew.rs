@@ -41,6 +41,28 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
     assert!(!writes_workload(&case.work(DAY)));
 }
 
+/// The chart says 1.0.1. The deleted workload ran 1.1.0 of `ghcr.io/acme/web`, from GitHub.
+#[rstest]
+#[case::another_application("ghcr.io/acme/till", "acme/till", false)]
+#[case::another_image_of_the_source("ghcr.io/acme/till", "acme/web", false)]
+#[case::a_mirror("mirror.example/acme/web", "acme/web", true)]
+#[case::another_source("ghcr.io/acme/web", "oci://ghcr.io/acme/web", true)]
+fn only_an_image_of_the_followed_repository_is_restored(
+    #[case] repository: &str,
+    #[case] source: &str,
+    #[case] is_restored: bool,
+) {
+    let mut case = recreated("1.0.1");
+    case.workload().containers[0].live.image = format!("{repository}:1.0.1");
+    case.annotate(AnnotationKey::Repo, source);
+    case.annotate(AnnotationKey::Range, "~1.0");
+    case.work(HOUR);
+
+    let expected = if is_restored { image("1.1.0") } else { format!("{repository}:1.0.1") };
+    assert_eq!((case.live(), case.stalled()), (expected, None));
+    assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
+}
+
 #[rstest]
 #[case::with_a_release("1.0.0")]
 #[case::without_one("0.9.0")]

@@ -2,6 +2,7 @@
 
 use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
 use belay_engine::{
+    advice::{Adviser, Placeholders},
     observed::{Accuracy, Fact, RefusalCause, SourceAnswer},
     plan::Step,
 };
@@ -319,6 +320,42 @@ fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
     assert!(case.message("Stalled").contains("denied request: edited"));
     let next = case.status().conditions.iter().find(|note| note.type_ == "NextCommand").cloned();
     assert_eq!(next.map(|note| note.message).as_deref(), has_command.then_some(ALLOW_EDIT));
+}
+
+/// The advice for the stall, apart from a command that the plan has worked out.
+pub(crate) fn steps_for_stall(case: &mut Case) -> Vec<String> {
+    let placeholders = Placeholders { target: "web", ..Placeholders::default() };
+    let adviser = Adviser {
+        status: case.status(),
+        releases: &[],
+        placeholders,
+        serves_nothing: false,
+        has_window: false,
+        is_breaker_open: false,
+        is_manual: false,
+    };
+    adviser.steps_for_stall().iter().filter_map(|step| placeholders.show(step)).collect()
+}
+
+const RBAC: &str = "deployments.apps \"web\" is forbidden: User \"system:serviceaccount:belay:a\" \
+                    cannot patch resource \"deployments\" in API group \"apps\"";
+
+#[rstest]
+#[case::rbac(RBAC.to_owned(), "upgrade Belay's chart")]
+#[case::quoted_by_a_webhook(format!("admission webhook \"w\" denied: {RBAC}"), "make the image meet")]
+#[case::own_policy(format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}"), "kubectl release why")]
+fn the_advice_for_a_refusal_depends_on_who_has_refused(
+    #[case] message: String,
+    #[case] advice: &str,
+) {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    case.refusals = vec![RefusalCause::Denied { message }; 9];
+    case.work(700);
+    assert_eq!(case.stalled().as_deref(), Some("ApplyRefused"));
+
+    let steps = steps_for_stall(&mut case);
+    assert!(steps[0].starts_with(advice), "{steps:?}");
 }
 
 #[test]

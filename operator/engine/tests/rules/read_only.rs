@@ -55,7 +55,7 @@ fn a_namespace_keeps_its_blocks_and_gets_its_updates_once_it_is_listed_again() {
         ("Unknown/Observed".into(), "Rejected".into())
     );
     assert!(case.message("Ready").contains(ADVICE));
-    assert!(case.message("NamespaceNotListed").contains("kubectl release leave web"));
+    assert!(case.message("NamespaceNotListed").contains("`kubectl release leave web -n shop`"));
 
     list(&mut case, "shop");
     case.settle(HOUR);

@@ -58,6 +58,18 @@ fn a_source_failure_is_shown_at_once_and_stalls_the_target_if_it_lasts(
     assert_eq!(case.reason("Ready").unwrap(), "Ready");
 }
 
+#[rstest]
+#[case("timeout", "check that the service is up")]
+#[case(belay_engine::stored::PROXY_REFUSES_PASSWORD, "correct the Secret")]
+fn a_proxy_that_refuses_the_password_gets_its_own_advice(#[case] why: &str, #[case] advice: &str) {
+    let mut case = Case::new();
+    fail(&mut case, Err(why));
+    case.work(HOUR);
+
+    let steps = crate::forward::steps_for_stall(&mut case);
+    assert!(steps[0].starts_with(advice), "{steps:?}");
+}
+
 #[test]
 fn source_failures_with_a_success_between_them_do_not_add_up() {
     let mut case = Case::new();

@@ -6,6 +6,7 @@
 use std::{error::Error, time::Duration};
 
 use belay_connect::error_chain;
+use belay_engine::stored::PROXY_REFUSES_PASSWORD;
 use http::StatusCode;
 use tokio::{sync::Mutex, time::Instant};
 
@@ -17,7 +18,7 @@ const REFUSALS: [&str; 2] = ["proxy authorization required", "credentials not ac
 const RETRY_AFTER: Duration = Duration::from_mins(15);
 
 #[derive(Debug, thiserror::Error)]
-#[error("the proxy has refused the password (407)")]
+#[error("{PROXY_REFUSES_PASSWORD}")]
 pub struct RefusedPassword;
 
 #[derive(Default)]

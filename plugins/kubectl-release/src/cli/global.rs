@@ -32,11 +32,6 @@ pub struct GlobalArgs {
 }
 
 impl GlobalArgs {
-    /// Returns the value of `-n`. As in kubectl, an empty value counts as unset.
-    pub fn namespace_flag(&self) -> Option<&str> {
-        self.cluster.namespace.as_deref().filter(|name| !name.is_empty())
-    }
-
     pub fn verbosity(&self) -> Verbosity {
         if self.verbosity > 0 { Verbosity::Verbose } else { Verbosity::Normal }
     }

@@ -27,9 +27,7 @@ pub struct Cluster {
     pub client: Client,
     /// From `-n`, then from the context or the pod, then `default`.
     pub namespace: String,
-    /// Whether `-n` was given. Suggested commands must then include it too.
-    pub has_namespace_flag: bool,
-    /// The other flags that suggested commands must repeat.
+    /// The flags that suggested commands must repeat.
     pub flags: ClusterFlags,
     /// `None` in a pod, or if only `--server` was given.
     pub context: Option<String>,
@@ -49,18 +47,9 @@ impl Cluster {
         if all_namespaces { None } else { Some(&self.namespace) }
     }
 
-    /// Returns `namespace` if a suggested command needs `-n` to reach it.
-    pub fn flag_for_namespace<'n>(&self, namespace: &'n str) -> Option<&'n str> {
-        let is_implied = namespace == self.namespace && !self.has_namespace_flag;
-        if is_implied { None } else { Some(namespace) }
-    }
-
     /// Formats a suggested command of kubectl that acts in the same cluster and namespace.
     pub fn kubectl(&self, arguments: impl Display) -> String {
-        match self.flag_for_namespace(&self.namespace) {
-            Some(namespace) => self.flags.kubectl(format!("{arguments} -n {}", quote(namespace))),
-            None => self.flags.kubectl(arguments),
-        }
+        self.flags.kubectl(format!("{arguments} -n {}", quote(&self.namespace)))
     }
 
     /// Names the cluster in headings: by its context, or else by its server.
@@ -111,7 +100,6 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         flags: repeated.flags_to_repeat(),
         client: Client::new(service, endpoint.config.default_namespace.clone()),
         namespace: endpoint.config.default_namespace,
-        has_namespace_flag: args.namespace.as_ref().is_some_and(|name| !name.is_empty()),
         context: endpoint.context,
         server,
         proxy: proxy_url,

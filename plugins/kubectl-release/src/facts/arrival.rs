@@ -156,6 +156,12 @@ impl WorkloadState {
         if has_passed && self.is_settled() { Arrival::Arrived } else { Arrival::Pending }
     }
 
+    /// Whether [`Self::judge`] can still let the version arrive if the operator judges nothing.
+    pub fn needs_no_verdict(&self, release: Option<&Release>) -> bool {
+        let release = release.filter(|release| open_activation(release).is_some());
+        self.is_status_stale || release.map_or(self.gets_no_release, has_finished_rollout)
+    }
+
     /// A failure that is no verdict on the version: its pods have crashed after the bake, or a
     /// rollout that the operator does not judge has passed its deadline.
     fn reported_failure(&self, summary: &TargetSummary) -> Option<String> {

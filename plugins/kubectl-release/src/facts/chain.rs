@@ -359,7 +359,7 @@ impl ChainInputs<'_> {
 
         let replicas = &live.replicas;
         let pod = self.pod_suffix();
-        let pause = pause::describe_with_notes(self.status, self.now);
+        let pause = pause::describe_with_notes(self.status, self.snapshot, self.now);
         let pause = pause.map(|pause| format!("; {pause}")).unwrap_or_default();
         format!(
             "{} of {} pods updated, {} available{pod}{pause}",

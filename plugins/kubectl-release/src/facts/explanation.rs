@@ -42,11 +42,10 @@ pub fn can_roll_back(
     matches!(error, None | Some(RollbackPreviewError::Unknown(_)))
 }
 
-/// Collects the names for a target's suggested commands. `namespace` is set if they need `-n`.
+/// Collects the names for a target's suggested commands.
 pub fn collect_placeholders<'a>(
     snapshot: &'a Snapshot,
     prefix: &AnnotationPrefix,
-    namespace: Option<&'a str>,
     now: Timestamp,
 ) -> Placeholders<'a> {
     let status = snapshot.status();
@@ -59,17 +58,14 @@ pub fn collect_placeholders<'a>(
     });
 
     Placeholders {
-        target: &snapshot.name,
-        namespace,
-        cluster: Some(&snapshot.cluster_flags),
         workload: workload.map(|workload| workload.name.as_str()),
         candidate: status.and_then(selected_candidate).map(|candidate| candidate.tag.as_str()),
         held_tag: held_tag(snapshot, prefix, now),
-        pod: None,
         job,
         instead_of_rollback: instead_of_rollback(snapshot, prefix, now),
         holder: holder(snapshot, prefix, &summary),
         is_idle: status.is_some() && summary.progressing.is_none() && summary.is_final(),
+        ..snapshot.placeholders()
     }
 }
 

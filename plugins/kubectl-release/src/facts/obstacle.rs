@@ -92,15 +92,30 @@ impl StuckRelease {
 pub struct GatedVersion<'s> {
     pub gate: Gate,
     pub tag: &'s str,
-    /// Names the tag and the gate, and says why the version waits.
+    /// Names the tag, and says why the version waits.
     pub line: String,
 }
 
 fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
     let gate = candidate.known_gate()?;
     let tag = candidate.tag.as_str();
-    let message = candidate.message.as_deref().unwrap_or_default();
-    Some(GatedVersion { gate, tag, line: format!("{tag} {gate}: {message}") })
+    let separator = if needs_name(gate) { " " } else { ": " };
+    Some(GatedVersion { gate, tag, line: format!("{tag}{separator}{}", describe_gate(candidate)?) })
+}
+
+/// Says why a candidate waits, if it does.
+pub fn describe_gate(candidate: &CandidateStatus) -> Option<String> {
+    let gate = candidate.gate()?;
+    Some(match candidate.message.as_deref() {
+        None | Some("") => gate.to_string(),
+        Some(message) if gate.known().is_none_or(needs_name) => format!("{gate}: {message}"),
+        Some(message) => message.to_owned(),
+    })
+}
+
+/// People look a gate up by its name, but the messages of these two say all that there is to know.
+pub fn needs_name(gate: Gate) -> bool {
+    !matches!(gate, Gate::Approval | Gate::Range)
 }
 
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the

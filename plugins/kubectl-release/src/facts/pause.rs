@@ -4,12 +4,14 @@ use belay_api::{
     annotations::PauseMode,
     target::{Note, PauseStatus, TargetStatus},
 };
+use belay_engine::history::{name, tag};
 use jiff::Timestamp;
 
 use super::{age, summary::find_true};
+use crate::read::Snapshot;
 
-/// Says what is paused for which Release: `ScaledObject web, scale-in held for web-abc1234`.
-pub fn describe(pause: &PauseStatus) -> String {
+/// Says what is paused for which version: `ScaledObject web, scale-in held for v1.1.0`.
+pub fn describe(pause: &PauseStatus, snapshot: &Snapshot) -> String {
     let effect = match pause.mode.known() {
         Some(PauseMode::ScaleIn) => "scale-in held".to_owned(),
         Some(PauseMode::Full) => "scaling held both ways".to_owned(),
@@ -17,7 +19,10 @@ pub fn describe(pause: &PauseStatus) -> String {
         Some(PauseMode::None) => "nothing held".to_owned(),
         None => format!("held ({})", pause.mode.as_str()),
     };
-    format!("ScaledObject {}, {effect} for {}", pause.scaled_object, pause.release)
+
+    let release = snapshot.releases.values().find(|release| name(release) == pause.release);
+    let version = release.map(|release| format!(" for {}", tag(release))).unwrap_or_default();
+    format!("ScaledObject {}, {effect}{version}", pause.scaled_object)
 }
 
 /// Whether the pause should have ended by now.
@@ -36,11 +41,15 @@ pub fn describe_expiry(pause: &PauseStatus, now: Timestamp) -> String {
 }
 
 /// Describes the pause, and any notes about it, in one sentence.
-pub fn describe_with_notes(status: &TargetStatus, now: Timestamp) -> Option<String> {
+pub fn describe_with_notes(
+    status: &TargetStatus,
+    snapshot: &Snapshot,
+    now: Timestamp,
+) -> Option<String> {
     let mut parts = Vec::new();
     if let Some(pause) = &status.pause {
         let expiry = describe_expiry(pause, now);
-        parts.push(format!("{}, {expiry}", describe(pause)));
+        parts.push(format!("{}, {expiry}", describe(pause, snapshot)));
     }
     for note in [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue] {
         if let Some(condition) = find_true(&status.conditions, note) {
@@ -72,11 +81,11 @@ mod tests {
     }
 
     #[rstest]
-    #[case("scale-in", "ScaledObject web, scale-in held for web-abc1234")]
-    #[case("full", "ScaledObject web, scaling held both ways for web-abc1234")]
-    #[case("sideways", "ScaledObject web, held (sideways) for web-abc1234")]
+    #[case("scale-in", "ScaledObject web, scale-in held")]
+    #[case("full", "ScaledObject web, scaling held both ways")]
+    #[case("sideways", "ScaledObject web, held (sideways)")]
     fn description_of_a_pause_follows_its_mode(#[case] mode: &str, #[case] expected: &str) {
-        assert_eq!(describe(&pause(mode)), expected);
+        assert_eq!(describe(&pause(mode), &Snapshot::default()), expected);
     }
 
     #[rstest]
@@ -95,7 +104,7 @@ mod tests {
     #[test]
     fn sentence_includes_the_notes_about_the_pause() {
         let mut status = TargetStatus::default();
-        assert_eq!(describe_with_notes(&status, at(0)), None);
+        assert_eq!(describe_with_notes(&status, &Snapshot::default(), at(0)), None);
 
         status.conditions.push(Condition {
             type_: "RolledUnpaused".to_owned(),
@@ -106,10 +115,13 @@ mod tests {
             observed_generation: None,
         });
         let unpaused = "RolledUnpaused: there is no ScaledObject web";
-        assert_eq!(describe_with_notes(&status, at(0)).as_deref(), Some(unpaused));
+        assert_eq!(
+            describe_with_notes(&status, &Snapshot::default(), at(0)).as_deref(),
+            Some(unpaused)
+        );
 
         status.pause = Some(pause("full"));
-        let text = describe_with_notes(&status, at(940)).unwrap();
+        let text = describe_with_notes(&status, &Snapshot::default(), at(940)).unwrap();
         assert!(text.starts_with("ScaledObject web, scaling held") && text.ends_with(unpaused));
     }
 }

@@ -4,7 +4,7 @@ use belay_api::{
     NamedValue,
     conditions::{TargetCondition, find},
     reasons::{PassiveReason, TargetReadyReason},
-    target::{ProgressingReason, StalledReason, TargetStatus, UpdateStep},
+    target::{Note, ProgressingReason, StalledReason, TargetStatus, UpdateStep},
     values::parse,
 };
 use jiff::Timestamp;
@@ -26,6 +26,8 @@ pub struct TargetSummary {
     pub stalled: Option<TrueCondition<StalledReason>>,
     /// The condition `Progressing`, if it is true.
     pub progressing: Option<TrueCondition<ProgressingReason>>,
+    /// Whether its namespace is not in `writeNamespaces`, so that Belay deploys and judges nothing.
+    pub is_read_only: bool,
 }
 
 /// The reason and message of a condition that is true.
@@ -66,6 +68,7 @@ impl TargetSummary {
             message: ready.message.clone(),
             stalled: stalled.map(TrueCondition::from_condition),
             progressing: progressing.map(TrueCondition::from_condition),
+            is_read_only: find_true(conditions, Note::NamespaceNotListed).is_some(),
         }
     }
 
@@ -77,6 +80,7 @@ impl TargetSummary {
             message: why.to_owned(),
             stalled: None,
             progressing: None,
+            is_read_only: false,
         }
     }
 
@@ -138,6 +142,8 @@ impl TargetSummary {
         self.progressing.is_some()
             || self.reason == Some(TargetReadyReason::Failed)
             || stall.is_some_and(|stall| stall.step() >= UpdateStep::Rollout)
+            // That is the stall of a rollout which was under way when the namespace left the list.
+            || (self.is_read_only && stall == Some(StalledReason::NotAllowed))
     }
 
     /// The condition `Progressing`, while a migration is under way.

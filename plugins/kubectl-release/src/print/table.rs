@@ -25,12 +25,17 @@ pub struct Table {
 #[derive(Debug, Clone, Copy)]
 pub enum Shrink {
     Remove(&'static str),
+    /// Puts each of the column's cells on a line of its own, below its row.
+    MoveBelow(&'static str),
     /// Shortens the column's cells, but not below this width.
     Cut(&'static str, usize),
 }
 
 /// The spaces between two columns.
 const GAP: usize = 2;
+
+/// What an empty cell shows.
+const EMPTY: &str = "-";
 
 impl Table {
     pub fn new(columns: &[&'static str]) -> Self {
@@ -67,7 +72,7 @@ impl Table {
             cells.into_iter().take(self.columns.len()).map(Line::into_cell).collect();
         for cell in &mut cells {
             if cell.is_empty() {
-                *cell = Line::styled(Paint::Dim, "-");
+                *cell = Line::styled(Paint::Dim, EMPTY);
             } else if !self.has_whole_commits {
                 *cell = std::mem::take(cell).with_short_commits();
             }
@@ -94,13 +99,13 @@ impl Table {
                 break;
             }
 
-            let (Shrink::Remove(name) | Shrink::Cut(name, _)) = step;
+            let (Shrink::Remove(name) | Shrink::MoveBelow(name) | Shrink::Cut(name, _)) = step;
             let Some(index) = self.columns.iter().position(|column| column == name) else {
                 continue;
             };
             let width = widths[index];
             widths[index] = match *step {
-                Shrink::Remove(_) => 0,
+                Shrink::Remove(_) | Shrink::MoveBelow(_) => 0,
                 Shrink::Cut(_, min_width) => width.saturating_sub(excess).max(min_width).min(width),
             };
         }
@@ -129,8 +134,23 @@ impl Table {
             let header: Vec<_> = self.columns.iter().map(|column| Line::from(*column)).collect();
             lines.push(self.align_row(&header, style, widths));
         }
-        lines.extend(self.rows.iter().map(|row| self.align_row(row, style, widths)));
+        for row in &self.rows {
+            lines.push(self.align_row(row, style, widths));
+            lines.extend(self.line_below(row, style, widths));
+        }
         lines
+    }
+
+    /// Returns the row's cell that has been moved below it, unless that is empty.
+    fn line_below(&self, cells: &[Line], style: Style, widths: &[usize]) -> Option<Line> {
+        let index = self.shrink_steps.iter().find_map(|step| match step {
+            Shrink::MoveBelow(name) => self.columns.iter().position(|column| column == name),
+            _ => None,
+        })?;
+
+        let cell = cells.get(index).filter(|cell| cell.plain_text(style) != EMPTY)?;
+        let is_moved = widths.get(index) == Some(&0);
+        is_moved.then(|| Line::from(" ".repeat(2 * GAP)).append(cell.clone()))
     }
 
     fn align_row(&self, cells: &[Line], style: Style, widths: &[usize]) -> Line {
@@ -199,6 +219,20 @@ mod tests {
             text(&table, Style { uses_colour: false, is_ascii_only: true }).lines().nth(2).unwrap(),
             "a                 b        more..."
         );
+    }
+
+    #[test]
+    fn a_note_that_does_not_fit_goes_below_its_row() {
+        for (columns, expected) in [
+            (17, "NAME  NOTE\na     rolled back\nb     -\n"),
+            (16, "NAME\na\n    rolled back\nb\n"),
+        ] {
+            let mut table = Table::new(&["NAME", "NOTE"]);
+            table.push_row(["a".into(), "rolled back".into()]);
+            table.push_row(["b".into(), Line::new()]);
+            table.fit(columns, &[Shrink::MoveBelow("NOTE")]);
+            assert_eq!(text(&table, Style::default()), expected);
+        }
     }
 
     #[test]

@@ -47,6 +47,9 @@ impl Cluster {
             let prefix = snapshot.prefix(prefix_flag);
             snapshot.group = Box::pin(self.read_group(namespace, workload, &prefix)).await;
         }
+        if parts.operator {
+            Box::pin(self.add_write_access(&mut snapshot)).await;
+        }
         if parts.member_snapshots {
             snapshot.members = Box::pin(self.read_members(&snapshot, parts.rollbacks)).await;
         }

@@ -22,6 +22,7 @@ pub mod slim;
 pub mod snapshot;
 mod surroundings;
 pub mod unsupported;
+mod write_access;
 
 pub use self::{
     fact::{Fact, UnknownReason},

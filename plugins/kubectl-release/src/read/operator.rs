@@ -17,7 +17,7 @@ impl Cluster {
 
     /// Lists the operator's Deployments in all namespaces. If that is forbidden, it tries the
     /// namespace of `instance`, which is the operator's Lease as `NAMESPACE/NAME`.
-    pub(super) async fn list_operators_with_fallback(
+    pub async fn list_operators_with_fallback(
         &self,
         instance: Option<&str>,
     ) -> Result<Vec<Deployment>, Error> {

@@ -5,10 +5,10 @@ use std::path::Path;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use belay_api::AnnotationPrefix;
 use belay_connect::file;
-use k8s_openapi::api::{core::v1::Secret, rbac::v1 as rbac};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt as _, api::ListParams};
 
-use super::{api::api_resource, slim::Deployment};
+use super::slim::Deployment;
 use crate::{
     Cluster,
     facts::{
@@ -26,6 +26,8 @@ pub struct OperatorAccess {
     pub lacks_binding: bool,
     /// If it does not trust the registry's authority yet, a name that no Secret beside it has.
     pub new_authority_secret: Option<String>,
+    /// The namespaces in its `writeNamespaces` that are known not to exist.
+    pub gone_namespaces: Vec<String>,
 }
 
 impl Cluster {
@@ -45,9 +47,7 @@ impl Cluster {
         let mut lacks_binding = false;
         if !needs.pull_secrets.is_empty() && !operator.is_namespaced() {
             let role = RoleBinding::for_operator(namespace, operator).role;
-            let kind = api_resource::<rbac::RoleBinding>();
-            let bindings = self.list_all(&kind, Some(namespace), None).await.ok()?;
-            lacks_binding = bindings.iter().all(|binding| binding.data["roleRef"]["name"] != role);
+            lacks_binding = !self.has_binding(namespace, &role).await.ok()?;
         }
 
         let mut new_authority_secret = None;
@@ -56,7 +56,9 @@ impl Cluster {
         {
             new_authority_secret = Some(self.find_free_name(&deployment.namespace()?).await?);
         }
-        Some(OperatorAccess { deployment, lacks_binding, new_authority_secret })
+
+        let gone_namespaces = self.find_gone_namespaces(operator).await;
+        Some(OperatorAccess { deployment, lacks_binding, new_authority_secret, gone_namespaces })
     }
 
     /// Whether the operator has all certificates of this file, if that can be read.

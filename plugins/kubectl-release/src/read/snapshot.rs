@@ -27,7 +27,7 @@ use super::{
 use crate::{
     Cluster,
     error::{Error, ErrorClass},
-    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::install_command},
+    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::how_to_install},
 };
 
 /// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
@@ -41,7 +41,7 @@ pub struct SnapshotParts {
     pub pods: bool,
     /// The records of the Helm release that the workload belongs to.
     pub helm_records: bool,
-    /// The operator's Deployments.
+    /// The operator's Deployments, and the state of the namespaces in which it may write.
     pub operator: bool,
     /// The members of its group.
     pub group: bool,
@@ -79,6 +79,10 @@ pub struct Snapshot {
     /// The operator's Deployments in all namespaces, or only in the operator's if the user may not
     /// list them all.
     pub operator_deployments: Fact<Vec<Deployment>>,
+    /// The namespaces in its operator's `writeNamespaces` that are known not to exist.
+    pub gone_namespaces: Vec<String>,
+    /// Whether its namespace is in that list, and is known to lack the operator's RoleBinding.
+    pub lacks_write_binding: bool,
     /// What the Lease of its operator says.
     pub lease: Operators,
     /// Whether its namespace is known to be on hold.
@@ -122,20 +126,20 @@ impl Snapshot {
         self.releases.values().find(|release| release.metadata.name.as_deref() == Some(name))
     }
 
-    /// Returns the names for commands that name only this target. `namespace` is set if they need
-    /// `-n`.
-    pub fn placeholders<'a>(&'a self, namespace: Option<&'a str>) -> Placeholders<'a> {
+    /// Returns the names for commands that name only this target. Each command gets `-n`, because
+    /// people paste it into a chat, and the reader's context may have another namespace.
+    pub fn placeholders(&self) -> Placeholders<'_> {
         Placeholders {
             target: &self.name,
-            namespace,
+            namespace: Some(&self.namespace),
             cluster: Some(&self.cluster_flags),
             ..Placeholders::default()
         }
     }
 
-    /// Formats a step that names only this target and perhaps a version, always with `-n`.
+    /// Formats a step that names only this target and perhaps a version.
     pub fn command(&self, step: impl Into<Suggestion>) -> String {
-        self.placeholders(Some(&self.namespace)).show(&step.into()).unwrap_or_default()
+        self.placeholders().show(&step.into()).unwrap_or_default()
     }
 
     /// Returns the outage, if it is known that the target's operator does not run.
@@ -254,5 +258,5 @@ impl Cluster {
 fn not_installed(cause: &str, flags: &ClusterFlags) -> Error {
     Error::new(ErrorClass::NotFound, "Belay is not installed in this cluster")
         .with_cause(cause)
-        .with_hint(install_command(flags))
+        .with_hint(how_to_install(flags))
 }

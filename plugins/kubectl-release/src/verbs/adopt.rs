@@ -63,12 +63,13 @@ pub(crate) async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<E
     let value = adoption.to_annotation();
     let changes = [(AnnotationKey::Adopt, Some(value.as_str()))];
     let object = target.annotate(&changes, args.change.dry_run).await?;
-    if args.change.dry_run == DryRun::None {
+    // Where Belay may not write, a stall is about something else, and does not end.
+    if args.change.dry_run == DryRun::None && target.why_read_only().is_none() {
         await_end_of_stall(&target).await?;
     }
 
     print_result(&object, "adopted", &args.change, session)?;
-    session.out.print_note(format!("hint: {}", target.command(NextStep::Watch)))?;
+    session.out.print_note(format!("hint: {}", target.command_to_follow()))?;
     Ok(Exit::Done)
 }
 

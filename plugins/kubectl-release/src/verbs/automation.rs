@@ -12,12 +12,11 @@ use crate::{
 
 /// Returns the rows' suggested commands, except `status` and `why`, which would only repeat them.
 pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
-    let namespace = session.global.namespace_flag();
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
 
     let mut commands = Vec::new();
     for explanation in rows.iter().filter_map(|row| row.explanation) {
-        let placeholders = collect_placeholders(snapshot, &prefix, namespace, session.out.now());
+        let placeholders = collect_placeholders(snapshot, &prefix, session.out.now());
         let mut steps = explanation.suggestions(&placeholders);
         steps.retain(|step| !step.shows_status() && !step.is(NextStep::Why));
         commands.extend(steps.iter().filter_map(|step| placeholders.show(step)));

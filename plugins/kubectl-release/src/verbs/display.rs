@@ -29,8 +29,6 @@ pub(crate) struct DisplayOptions {
     pub(crate) shows_all_revisions: bool,
     /// Whether values are shown in full, as with `-o wide`.
     pub(crate) is_wide: bool,
-    /// The value of `-n`, if suggested commands need it.
-    pub(crate) namespace_flag: Option<String>,
     pub(crate) cluster_flags: ClusterFlags,
     /// The value of `--annotation-prefix`.
     pub(crate) prefix_flag: Option<AnnotationPrefix>,
@@ -47,7 +45,6 @@ impl DisplayOptions {
             uses_absolute_time: global.style.absolute_time,
             shows_all_revisions: false,
             is_wide: false,
-            namespace_flag: None,
             cluster_flags: global.cluster.flags_to_repeat(),
             prefix_flag: global.annotation_prefix.clone(),
             style: Style::default(),

@@ -27,7 +27,7 @@ use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
     error::ErrorClass,
-    facts::summary::TargetSummary,
+    facts::{obstacle::describe_gate, summary::TargetSummary},
     print::Line,
     read::{SnapshotParts, api::api_resource},
 };
@@ -131,7 +131,7 @@ async fn resume_target(
     let hint = if target.snapshot.is_frozen {
         end_freeze_hint(&target)
     } else {
-        target.command(NextStep::Watch)
+        target.command_to_follow()
     };
     session.out.print_note(format!("hint: {hint}"))?;
     Ok(Exit::Done)
@@ -201,6 +201,9 @@ fn end_freeze_hint(target: &Target) -> String {
 
 /// Describes the update that follows the resume.
 fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
+    if let Some(why) = target.why_read_only() {
+        return why.to_owned();
+    }
     if target.snapshot.is_frozen {
         return format!("nothing, while the namespace {} is frozen", target.snapshot.namespace);
     }
@@ -230,11 +233,7 @@ fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
     }
 
     if let Some(waiting) = candidates.iter().find(|candidate| !is_no_update(candidate)) {
-        let gate = waiting.gate.as_ref().map_or("", belay_api::Open::as_str);
-        return match waiting.message.as_deref() {
-            None | Some("") => format!("{} waits: {gate}", waiting.tag),
-            Some(message) => format!("{} waits: {gate}: {message}", waiting.tag),
-        };
+        return format!("{} waits: {}", waiting.tag, describe_gate(waiting).unwrap_or_default());
     }
 
     match status.and_then(|status| status.current.as_ref()?.tag.as_deref()) {
@@ -269,6 +268,10 @@ async fn reset_allow(
         .collect();
     if release_names.is_empty() || dry_run != DryRun::None {
         return Ok(());
+    }
+    if let Some(why) = target.why_read_only() {
+        let message = format!("allow {tag} once more: the operator must clear its last use; {why}");
+        return Err(Error::other(message).with_hint(target.command(NextStep::Why)));
     }
 
     session.out.print_note(format!(

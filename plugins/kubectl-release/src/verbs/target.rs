@@ -1,11 +1,7 @@
 //! The target that a verb changes: how it is read, patched, and named in suggested commands.
 
 use belay_api::{AnnotationPrefix, NextStep, annotations::AnnotationKey, target::CandidateStatus};
-use belay_engine::{
-    advice::{Placeholders, Suggestion},
-    annotations::Source,
-    version::VersionId,
-};
+use belay_engine::{advice::Suggestion, annotations::Source, version::VersionId};
 use kube::api::{DynamicObject, Patch};
 use serde_json::{Value, json};
 
@@ -17,7 +13,9 @@ use super::{
 use crate::{
     Cluster, Error, Session,
     cli::change::DryRun,
-    facts::{explanation::Explanation, history::find_digest, live::LiveWorkload},
+    facts::{
+        explanation::Explanation, history::find_digest, live::LiveWorkload, obstacle::why_read_only,
+    },
     print::{Line, Paint},
     read::{Fact, Snapshot, SnapshotParts},
 };
@@ -122,6 +120,16 @@ impl Target {
         self.to_ref().command(step)
     }
 
+    /// Says so if the namespace is not in `writeNamespaces`.
+    pub(super) fn why_read_only(&self) -> Option<&str> {
+        why_read_only(self.snapshot.status()?)
+    }
+
+    /// The command that shows what follows a change. Where Belay may not write, nothing does.
+    pub(super) fn command_to_follow(&self) -> String {
+        self.command(if self.why_read_only().is_some() { NextStep::Why } else { NextStep::Watch })
+    }
+
     /// Formats a suggested command that names a version.
     pub(super) fn version_command(&self, step: NextStep, tag: &str) -> String {
         self.command(Suggestion::for_version(step, tag))
@@ -199,16 +207,12 @@ pub(super) struct TargetRef<'a> {
 impl TargetRef<'_> {
     /// Formats a suggested command for this target.
     pub(super) fn command(self, step: impl Into<Suggestion>) -> String {
-        self.placeholders().show(&step.into()).unwrap_or_default()
+        self.snapshot.command(step)
     }
 
     /// Returns the next steps of a reason, as commands for this target.
     pub(super) fn suggested_commands(self, explanation: Explanation) -> Vec<String> {
-        explanation.commands_for(&self.placeholders())
-    }
-
-    fn placeholders(&self) -> Placeholders<'_> {
-        self.snapshot.placeholders(self.cluster.flag_for_namespace(&self.snapshot.namespace))
+        explanation.commands_for(&self.snapshot.placeholders())
     }
 
     /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.

@@ -101,9 +101,8 @@ pub(crate) async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exi
 impl WhyReport {
     fn from_workload(snapshot: &Snapshot, session: &Session<'_>) -> Self {
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-        let namespace = session.global.namespace_flag();
         let now = session.out.now();
-        let diagnosis = Diagnosis::new(snapshot, &prefix, namespace, now);
+        let diagnosis = Diagnosis::new(snapshot, &prefix, now);
         let chain = Chain::new(snapshot, &prefix, &diagnosis, now);
 
         // Do not suggest the command that the user has just run.

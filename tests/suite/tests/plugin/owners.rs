@@ -147,7 +147,7 @@ async fn owners_works_where_belay_is_not_installed() -> Result<()> {
     has(&status.stderr, &["Belay is not installed"])?;
     let doctor = Cli::new(cluster, &namespace, &["doctor"]).run().await;
     ensure!(doctor.exit == Exit::Bad, "{doctor:?}");
-    has(&doctor.stdout, &["not served in v1alpha1", "helm install belay"])
+    has(&doctor.stdout, &["not served in v1alpha1", "helm upgrade --install belay"])
 }
 
 #[tokio::test(flavor = "multi_thread")]

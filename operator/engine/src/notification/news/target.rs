@@ -80,10 +80,8 @@ impl NotifiedTarget<'_> {
             return Some(event);
         }
 
-        let mut steps = Vec::from_iter(self.adviser(after).planned_step());
-        if let Some(explanation) = explain::<StalledReason>(&stalled.reason) {
-            steps.extend(explanation.suggestions(&self.placeholders()));
-        }
+        let adviser = self.adviser(after);
+        let steps = adviser.planned_step().into_iter().chain(adviser.steps_for_stall()).collect();
         Some(self.advise(event, after, steps))
     }
 

@@ -8,17 +8,18 @@
 
 use belay_api::{names::is_dns1123_subdomain, shell::quote};
 
-use crate::message::Message;
+use crate::{advice::CHART, message::Message, stored::LACKS_PERMISSION};
 
 const PURPOSE: &str = "to allow that";
-/// No cluster records where a chart came from, so the command takes it from the guide's variable.
-const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
 /// The lists in the chart's value `admissionPolicy.allowMutations`.
 const MUTATION_LISTS: [&str; 4] = ["annotations", "labels", "podFields", "containerFields"];
 
 /// Describes a refusal, with the command that allows the update if the chart's policy has refused.
 /// `instance` is the operator's Lease, as `NAMESPACE/NAME`. The chart names its policies after it.
 pub(crate) fn describe(refusal: &str, instance: &str) -> Message {
+    if is_from_rbac(refusal) {
+        return format!("{LACKS_PERMISSION}: {refusal}").into();
+    }
     match Allowance::parse(refusal, instance) {
         Some(allowance) => Message::with_command(allowance.cause, allowance.command()),
         None => format!("the API server refuses the update: {refusal}").into(),
@@ -65,13 +66,23 @@ impl<'a> Allowance<'a> {
     }
 }
 
-/// The name of the admission policy that has refused. The API server starts such a refusal itself,
-/// with the resource and the object's name:
-/// `deployments.apps "web" is forbidden: ValidatingAdmissionPolicy 'NAME' with binding …`.
-fn refusing_policy(refusal: &str) -> Option<&str> {
+/// What follows the words with which the API server itself starts a refusal:
+/// `deployments.apps "web" is forbidden: `.
+fn why_forbidden(refusal: &str) -> Option<&str> {
     let (_resource, rest) = refusal.split_once(' ')?;
     let (_name, rest) = rest.split_once(' ')?;
-    let rest = rest.strip_prefix("is forbidden: ValidatingAdmissionPolicy '")?;
+    rest.strip_prefix("is forbidden: ")
+}
+
+/// RBAC says `User "NAME" cannot patch resource "deployments" …`.
+pub(crate) fn is_from_rbac(refusal: &str) -> bool {
+    why_forbidden(refusal)
+        .is_some_and(|why| why.starts_with("User \"") && why.contains("\" cannot "))
+}
+
+/// The name of the admission policy that has refused: `ValidatingAdmissionPolicy 'NAME' with …`.
+fn refusing_policy(refusal: &str) -> Option<&str> {
+    let rest = why_forbidden(refusal)?.strip_prefix("ValidatingAdmissionPolicy '")?;
     let (policy, _) = rest.split_once('\'')?;
     Some(policy)
 }

@@ -62,7 +62,9 @@ fn release_of_deleted_workload<'a>(target: &Target<'a>) -> Option<&'a Release> {
         .copied()
         .rfind(|release| run_on_deleted_workload(target, release).is_some())?;
     let release = lineage.into_iter().rfind(|release| {
-        was_good(target, release, is_same(release, newest)) && is_wanted(target, release)
+        was_good(target, release, is_same(release, newest))
+            && is_wanted(target, release)
+            && is_of_this_application(target, release)
     })?;
 
     // If the new image is blocked but ran until the workload was deleted, somebody had allowed it,
@@ -75,6 +77,14 @@ fn release_of_deleted_workload<'a>(target: &Target<'a>) -> Option<&'a Release> {
         || target.active.is_some_and(|active| target.is_earlier_commit(active, release))
         || (target.was_blocked_at_start() && !ran_until_deletion);
     (is_outdated && !target.history.is_active(release)).then_some(release)
+}
+
+/// Whether a Release's images are from the repositories that are followed now, or from mirrors of
+/// them. Otherwise the deleted workload was another application, which only had the same name.
+fn is_of_this_application(target: &Target<'_>, release: &Release) -> bool {
+    let images = target.images_to_apply(release);
+    !images.is_empty()
+        && images.iter().all(|image| target.is_of_repository(&image.container, &image.image))
 }
 
 /// A Release's last run on a workload that this target had earlier, and that has been deleted.

@@ -184,13 +184,15 @@ pub(super) fn store<'a>(
     let is_named =
         target.is_asked_for(&candidate.tag) || target.choice_of(&candidate.tag).is_some();
     let is_chosen_image = is_named && is_named_after_image(release);
-    if !is_of_same_source(target, release) && !is_chosen_image {
-        let message = format!("{name} is a Release of another repository");
+    let moved_tag =
+        checked.iter().find_map(|image| describe_moved_tag(target, release, candidate, image));
+    // The same tag in another image repository has not moved. It names another image.
+    let is_other_image = moved_tag.is_some() && !target.has_followed_repositories(release);
+    if is_other_image || (!is_of_same_source(target, release) && !is_chosen_image) {
+        let message = format!("{name} is the Release of {} of another repository", candidate.tag);
         return stall(Stall::ReleaseNameTaken, message, findings);
     }
-    if let Some(message) =
-        checked.iter().find_map(|image| describe_moved_tag(target, release, candidate, image))
-    {
+    if let Some(message) = moved_tag {
         findings.note(Note::TagMoved, &message);
         findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::TagMoved, message));
         return Break(StageOutcome::Idle);

@@ -6,10 +6,14 @@ use belay_api::{Release, Rollback, gates::WaitReason, reasons::Rejection};
 
 use super::{ApplyObstacle, Check, ImageChange, change::RollbackAttempt};
 use crate::{
+    advice::RESTORE_ROLES,
     history::{attempts, created, is_system, tag},
     plan::{
         Lookup, StageOutcome,
-        common::rollback_status::{MAX_ATTEMPTS, RollbackEnd},
+        common::{
+            denial,
+            rollback_status::{MAX_ATTEMPTS, RollbackEnd},
+        },
         findings::Findings,
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
@@ -77,6 +81,9 @@ pub(super) fn fail(
         ApplyObstacle::GitOps(_) => RollbackEnd::rejected(Rejection::ManagedByGitOps),
         ApplyObstacle::Conflict(managers) => {
             RollbackEnd::failed(format!("{} owns the image", managers.join(", ")))
+        }
+        ApplyObstacle::Denied { message, .. } if denial::is_from_rbac(&message) => {
+            RollbackEnd::failed(format!("{message}; {}", RESTORE_ROLES.template()))
         }
         ApplyObstacle::Unjustified(message)
         | ApplyObstacle::OtherRepository(message)

@@ -112,7 +112,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether a Release has an image from the right repository for every followed container.
-    fn has_followed_repositories(&self, release: &Release) -> bool {
+    pub(crate) fn has_followed_repositories(&self, release: &Release) -> bool {
         self.settings.containers.iter().all(|container| {
             let image = self.image_in(release, container);
             image.is_some_and(|image| self.is_of_repository(container, &image.asked))

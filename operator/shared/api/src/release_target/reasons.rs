@@ -126,8 +126,10 @@ table! {
                     once")
         ],
         /// The name that the next Release needs is taken by a Release of another repository.
-        ReleaseNameTaken = "ReleaseNameTaken", Release
-            => [History, Advice("give the workload another `target` annotation")],
+        ReleaseNameTaken = "ReleaseNameTaken", Release => [
+            Advice("give the workload's annotation `target` a new name, which starts a new history"),
+            History
+        ],
         /// The rollout made no progress until the deadline, and was not rolled back. Belay can
         /// still deploy a newer version.
         Broken = "Broken", Rollout => [RollBack, Status],

@@ -19,7 +19,10 @@ use belay_engine::{
 use super::evidence::Evidence;
 use crate::facts::{
     age,
-    obstacle::{TroubledPod, has_rollout_problem, note_message, selected_candidate, why_read_only},
+    obstacle::{
+        TroubledPod, has_rollout_problem, needs_name, note_message, selected_candidate,
+        why_read_only,
+    },
     summary::find_true,
 };
 
@@ -112,11 +115,13 @@ impl Cause {
     /// Returns the reason and the text as one line: `OnHold: updates are on hold`.
     pub fn sentence(&self) -> String {
         let text = self.text();
-        // The text about a pod already contains the reason.
-        if self.origin == CauseOrigin::Pod || text == self.reason {
-            return text;
-        }
-        format!("{}: {text}", self.reason)
+        let needs_reason = match self.origin {
+            // The text about a pod already contains the reason.
+            CauseOrigin::Pod => false,
+            CauseOrigin::Candidate { gate: Some(gate), .. } if !needs_name(gate) => false,
+            _ => text != self.reason,
+        };
+        if needs_reason { format!("{}: {text}", self.reason) } else { text }
     }
 }
 

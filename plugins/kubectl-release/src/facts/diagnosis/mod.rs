@@ -53,14 +53,8 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// Diagnoses a target. `namespace` is set if suggested commands need `-n`. The more parts the
-    /// snapshot has, the more exact the result is.
-    pub fn new(
-        snapshot: &Snapshot,
-        prefix: &AnnotationPrefix,
-        namespace: Option<&str>,
-        now: Timestamp,
-    ) -> Self {
+    /// Diagnoses a target. The more parts the snapshot has, the more exact the result is.
+    pub fn new(snapshot: &Snapshot, prefix: &AnnotationPrefix, now: Timestamp) -> Self {
         let no_status = TargetStatus::default();
         let status = snapshot.status().unwrap_or(&no_status);
         let state = TargetSummary::from_status(snapshot.status());
@@ -85,7 +79,7 @@ impl Diagnosis {
             unready_pod: UnreadyPod::find(snapshot, now),
             placeholders: Placeholders {
                 pod: troubled_pod.as_ref().map(TroubledPod::name),
-                ..collect_placeholders(snapshot, prefix, namespace, now)
+                ..collect_placeholders(snapshot, prefix, now)
             },
             now,
         };

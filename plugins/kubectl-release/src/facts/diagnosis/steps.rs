@@ -9,7 +9,7 @@ use belay_api::{
     target::StalledReason,
 };
 use belay_engine::{
-    advice::{Adviser, Steps, Suggestion, is_block},
+    advice::{Adviser, Steps, Suggestion, is_block, reminder_after},
     history,
 };
 
@@ -21,8 +21,7 @@ use crate::{
     facts::{
         helm::{HelmRelease, review},
         history::previous_release,
-        obstacle::why_read_only,
-        setup::{SetupProblem, operator_of},
+        setup::{SetupProblem, create_namespaces_first, operator_of},
     },
     read::lease::list_operator_pods,
 };
@@ -62,6 +61,13 @@ pub(super) fn find(
     let faults = setup.iter().filter(|problem| !problem.is_guess);
     let mut proposed: Vec<_> = faults.flat_map(|problem| problem.fixes.clone()).collect();
     proposed.extend(adviser.planned_step());
+    // No rollback, approval or release has any effect until the namespace is in the list.
+    if evidence.state.is_read_only {
+        proposed.extend(step_to_list_namespace(evidence));
+        let next = evidence.placeholders.show_all(complete_upgrades(proposed, evidence));
+        return Steps { next, retry: None };
+    }
+
     if let Some(cause) = cause {
         proposed.extend(for_cause(evidence, &adviser, cause));
         if can_end_failing_update(evidence) {
@@ -70,7 +76,7 @@ pub(super) fn find(
     }
     proposed.extend(for_stuck_release(evidence, &adviser, &proposed));
 
-    let mut steps = adviser.make_safe(proposed);
+    let mut steps = adviser.make_safe(complete_upgrades(proposed, evidence));
     if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
         && skips_a_hook(evidence)
     {
@@ -78,6 +84,28 @@ pub(super) fn find(
         steps.next.splice(approval..approval, evidence.placeholders.show_all([warning]));
     }
     steps
+}
+
+fn step_to_list_namespace(evidence: &Evidence<'_>) -> Option<Suggestion> {
+    let operator = operator_of(evidence.snapshot)?;
+    let value = operator.write_namespaces_with(&evidence.snapshot.namespace)?;
+    Some(operator.command_to_upgrade(&[value]))
+}
+
+/// Adds what must come before and after the steps that upgrade Belay's chart.
+fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec<Suggestion> {
+    create_namespaces_first(&mut steps, evidence.snapshot);
+
+    let mut completed = Vec::new();
+    for step in steps {
+        let reminder = match &step {
+            Suggestion::Helm(command) => reminder_after(command),
+            _ => None,
+        };
+        completed.push(step);
+        completed.extend(reminder.map(|sentence| Suggestion::Warning(sentence.to_owned())));
+    }
+    completed
 }
 
 /// Whether a pod of Belay's own update is failing, and a rollback would spare the wait for the
@@ -115,11 +143,7 @@ fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> V
         CauseOrigin::Candidate { gate: Some(gate), tag } if is_block(*gate) => {
             adviser.steps_after_block(release_of(adviser, tag))
         }
-        CauseOrigin::Observing if why_read_only(evidence.status).is_some() => {
-            let Some(operator) = operator_of(evidence.snapshot) else { return Vec::new() };
-            let value = operator.write_namespaces_with(&evidence.snapshot.namespace);
-            Vec::from_iter(value.map(|value| operator.command_to_set(value)))
-        }
+        CauseOrigin::Stall => adviser.steps_for_stall(),
         CauseOrigin::Observing => {
             command_to_end_observing(evidence).map(Suggestion::Kubectl).into_iter().collect()
         }

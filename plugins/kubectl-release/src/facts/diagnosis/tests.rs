@@ -141,7 +141,7 @@ impl Scene {
     }
 
     pub(crate) fn diagnosis(&self) -> Diagnosis {
-        Diagnosis::new(&self.snapshot(), &AnnotationPrefix::default(), None, at(NOW))
+        Diagnosis::new(&self.snapshot(), &AnnotationPrefix::default(), at(NOW))
     }
 
     fn cause(&self) -> Cause {
@@ -244,14 +244,17 @@ fn every_phase_of_a_crash_loop_reads_the_same(
     };
     let expected = "pod cart-1 app CrashLoopBackOff: exit code 3 (Error), 4 restarts";
     assert_eq!(scene.cause().sentence(), expected);
-    assert_eq!(scene.diagnosis().next_steps[0].text, "kubectl logs cart-1 -c app --previous");
+    assert_eq!(
+        scene.diagnosis().next_steps[0].text,
+        "kubectl logs cart-1 -n shop -c app --previous"
+    );
 }
 
 #[test]
 fn the_words_of_a_message_choose_no_step() {
     let scene = Scene::progressing(ProgressingReason::Rolling).saying("the Job CrashLoopBackOff");
     let steps: Vec<_> = scene.diagnosis().next_steps.into_iter().map(|step| step.text).collect();
-    assert_eq!(steps, ["kubectl release status cart -w"]);
+    assert_eq!(steps, ["kubectl release status cart -n shop -w"]);
 }
 
 #[rstest]
@@ -268,7 +271,7 @@ fn lost_availability_is_at_the_last_step(#[case] available: &str, #[case] step: 
     assert_eq!((cause.step, cause.text().as_str()), (step, "too few pods"));
 }
 
-const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
+const RETRY: &str = "kubectl release resume cart -n shop --allow v0.5.0";
 
 /// v0.5.0 is blocked in each scene.
 #[rstest]
@@ -276,7 +279,7 @@ const RETRY: &str = "kubectl release resume cart --allow v0.5.0";
 #[case::after_a_persons_rollback(ready().ran("v0.5.0", "Healthy"), PUBLISH.template())]
 #[case::during_a_rollback(
     Scene::progressing(ProgressingReason::RollingBack),
-    "kubectl release status cart -w"
+    "kubectl release status cart -n shop -w"
 )]
 #[case::if_the_operator_offers_it(
     stalled(StalledReason::Withdrawn).note(Note::NextCommand, "kubectl release resume cart -n shop --allow v0.5.0"),

@@ -42,6 +42,8 @@ checks! {
     Permissions = "RL005",
     /// The Secret of each webhook for notifications can be used.
     Notifications = "RL006",
+    /// Each namespace in `writeNamespaces` exists, and has the operator's RoleBinding.
+    WriteAccess = "RL007",
     /// The target is Ready.
     Summary = "RL101",
     /// The target's workload exists and can be read.
@@ -110,9 +112,9 @@ mod tests {
         assert_eq!(
             ids,
             [
-                "RL001", "RL002", "RL003", "RL004", "RL005", "RL006", "RL101", "RL102", "RL103",
-                "RL104", "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL114", "RL115",
-                "RL116", "RL201", "RL301", "RL302", "RL303", "RL304"
+                "RL001", "RL002", "RL003", "RL004", "RL005", "RL006", "RL007", "RL101", "RL102",
+                "RL103", "RL104", "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL114",
+                "RL115", "RL116", "RL201", "RL301", "RL302", "RL303", "RL304"
             ]
         );
         for check in Check::ALL {

@@ -38,7 +38,7 @@ pub(super) fn check_owners(
     if let Some(gitops) = others.iter().find(|owner| is_gitops(owner.manager())) {
         let message = format!("{} owns {field}, so Belay does not update it", gitops.manager());
         let finding = target.finding(Check::GitOps, Level::Error, message);
-        return Some(finding.with_fix(target.command(NextStep::Why)));
+        return Some(finding.with_fix(target.snapshot.command(NextStep::Why)));
     }
 
     if let Some(owner) = others.iter().find(|owner| !may_take_from(target, live, container, owner))
@@ -53,7 +53,9 @@ pub(super) fn check_owners(
             level = Level::Warning;
         }
         return Some(
-            target.finding(Check::Owner, level, message).with_fix(target.command(NextStep::Adopt)),
+            target
+                .finding(Check::Owner, level, message)
+                .with_fix(target.snapshot.command(NextStep::Adopt)),
         );
     }
 
@@ -125,7 +127,7 @@ pub(super) fn check_overwritten(
     let fix = if owners.iter().any(|manager| is_helm(manager)) {
         USE_POST_RENDERER.to_owned()
     } else {
-        target.command(NextStep::Why)
+        target.snapshot.command(NextStep::Why)
     };
     Some(target.finding(Check::Overwritten, Level::Warning, message).with_fix(fix))
 }

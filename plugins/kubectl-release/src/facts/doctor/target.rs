@@ -7,7 +7,7 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{TargetStatus, UpdateStep},
 };
-use belay_engine::advice::Suggestion;
+use belay_engine::advice::{SAVE_VALUES, Suggestion};
 use jiff::Timestamp;
 use kube::api::DynamicObject;
 
@@ -34,7 +34,7 @@ use crate::{
 /// Runs all checks of one target.
 pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     let status = target.snapshot.status().cloned().unwrap_or_default();
-    let diagnosis = Diagnosis::new(target.snapshot, target.prefix, target.namespace, now);
+    let diagnosis = Diagnosis::new(target.snapshot, target.prefix, now);
 
     let mut findings = vec![check_state(target, &diagnosis)];
     findings.extend(diagnosis.stuck_release.as_ref().map(|stuck| report_stuck(target, stuck)));
@@ -179,20 +179,22 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     // Skip the fixes that the check of the setup prints. A warning only introduces the step after
     // it, so it cannot stand alone.
     let step = diagnosis.next_steps.iter().find(|step| {
-        diagnosis.setup_problems.iter().all(|problem| !problem.fixes.contains(&step.suggestion))
+        let mut problems = diagnosis.setup_problems.iter();
+        step.text != SAVE_VALUES
+            && problems.all(|problem| !problem.fixes.contains(&step.suggestion))
     });
     match step {
         Some(step) if !matches!(step.suggestion, Suggestion::Warning(_)) => {
             finding.with_fix(&step.text)
         }
-        _ => finding.with_fix(target.command(NextStep::Why)),
+        _ => finding.with_fix(target.snapshot.command(NextStep::Why)),
     }
 }
 
 fn report_stuck(target: &TargetInputs<'_>, stuck: &StuckRelease) -> Finding {
-    let fix = stuck.next_step(&target.snapshot.placeholders(target.namespace));
+    let fix = stuck.next_step(&target.snapshot.placeholders());
     let finding = target.finding(Check::Stuck, Level::Warning, &stuck.line);
-    finding.with_fix(target.command(fix.unwrap_or(NextStep::Why.into())))
+    finding.with_fix(target.snapshot.command(fix.unwrap_or(NextStep::Why.into())))
 }
 
 fn report_remark(target: &TargetInputs<'_>, remark: &Remark) -> Finding {
@@ -366,8 +368,7 @@ mod tests {
 
     fn level_of(snapshot: &Snapshot, check: Check) -> Option<Level> {
         let prefix = AnnotationPrefix::default();
-        let target =
-            TargetInputs { snapshot, prefix: &prefix, namespace: None, guards: &Guards::default() };
+        let target = TargetInputs { snapshot, prefix: &prefix, guards: &Guards::default() };
         let findings = check_target(&target, at(100));
         findings.iter().find(|finding| finding.check == check).map(|finding| finding.level)
     }
@@ -485,7 +486,7 @@ mod tests {
         let status = json!({ "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }] });
         let snapshot = &snapshot(&[], serde_json::from_value(status).unwrap());
         let prefix = &AnnotationPrefix::default();
-        let target = TargetInputs { snapshot, prefix, namespace: None, guards: &Guards::default() };
+        let target = TargetInputs { snapshot, prefix, guards: &Guards::default() };
         let findings = format!("{:?}", check_target(&target, at(100)));
         // Whether a new release helps depends on the cause of the block, which `why` reads.
         assert!(findings.contains("kubectl release why web"), "{findings}");

@@ -1,7 +1,6 @@
 //! What the checks of one target have in common.
 
 use belay_api::AnnotationPrefix;
-use belay_engine::advice::Suggestion;
 
 use super::{
     check::Check,
@@ -19,8 +18,6 @@ pub struct TargetInputs<'a> {
     /// The target's objects, including the ReleaseTarget, the workload and Helm's records.
     pub snapshot: &'a Snapshot,
     pub prefix: &'a AnnotationPrefix,
-    /// The namespace for `-n`, if suggested commands need it.
-    pub namespace: Option<&'a str>,
     /// The cluster's `helmGuard` policies.
     pub guards: &'a Guards,
 }
@@ -28,11 +25,6 @@ pub struct TargetInputs<'a> {
 impl TargetInputs<'_> {
     pub(super) fn qualified_name(&self) -> String {
         format!("{}/{}", self.snapshot.namespace, self.snapshot.name)
-    }
-
-    /// Formats a suggested command for this target.
-    pub(super) fn command(&self, step: impl Into<Suggestion>) -> String {
-        self.snapshot.placeholders(self.namespace).show(&step.into()).unwrap_or_default()
     }
 
     pub(super) fn finding(

@@ -11,24 +11,24 @@ mod problem;
 mod pull_secrets;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_engine::{advice::Suggestion, stored::reports_lack_of_permission};
 use kube::{ResourceExt as _, api::DynamicObject};
 
-use self::operator::OperatorName;
 pub use self::{
     misplaced::misplaced_annotations,
-    operator::{OperatorDeployment, install_command},
+    operator::{OperatorDeployment, create_namespaces, how_to_install},
     problem::SetupProblem,
     pull_secrets::RoleBinding,
 };
 use crate::read::Snapshot;
 
+/// What a listed namespace lacks once it has been deleted and created again.
+pub const LACKS_WRITE_BINDING: &str = "lacks the RoleBinding with which the operator changes \
+    workloads there, as after a namespace was deleted and created again";
+
 /// Returns the operator that follows a target, if the user may read its Deployment.
 pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment<'_>> {
-    let OperatorName { namespace, name } = OperatorName::from_status(snapshot.status()?)?;
-    let deployment = snapshot.operator_deployments.items().iter().find(|deployment| {
-        deployment.namespace().as_deref() == Some(namespace) && deployment.name_any() == name
-    });
-    deployment.map(OperatorDeployment)
+    OperatorDeployment::find(snapshot.operator_deployments.items(), snapshot.status()?)
 }
 
 /// Returns the problems of one target.
@@ -40,10 +40,33 @@ pub fn find_problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Setu
 
     let problems = [
         misplaced_annotations(object, prefix),
+        operator.and_then(|operator| check_permission(snapshot, operator)),
         check_migrations_enabled(object, operator, prefix),
         pull_secrets::find_problem(object, status, operator),
     ];
-    problems.into_iter().flatten().collect()
+    let mut problems: Vec<_> = problems.into_iter().flatten().collect();
+    for problem in &mut problems {
+        create_namespaces_first(&mut problem.fixes, snapshot);
+    }
+    problems
+}
+
+/// Puts what an upgrade of Belay's chart needs before the first such upgrade among the steps.
+pub fn create_namespaces_first(steps: &mut Vec<Suggestion>, snapshot: &Snapshot) {
+    if let Some(upgrade) = steps.iter().position(|step| matches!(step, Suggestion::Helm(_))) {
+        steps.splice(upgrade..upgrade, create_namespaces(&snapshot.gone_namespaces));
+    }
+}
+
+fn check_permission(snapshot: &Snapshot, operator: OperatorDeployment<'_>) -> Option<SetupProblem> {
+    let message = if snapshot.lacks_write_binding {
+        format!("its namespace {LACKS_WRITE_BINDING}")
+    } else if snapshot.status().is_some_and(reports_lack_of_permission) {
+        "the operator's last update lacked a permission that Belay's chart grants".to_owned()
+    } else {
+        return None;
+    };
+    Some(SetupProblem::certain(message, vec![operator.command_to_upgrade(&[])]))
 }
 
 fn check_migrations_enabled(

@@ -5,18 +5,22 @@ use belay_api::{
     shell::{ClusterFlags, quote},
     target::TargetStatus,
 };
-use belay_engine::advice::Suggestion;
+use belay_engine::advice::{CHART, Suggestion};
 use kube::ResourceExt as _;
 
 use crate::read::slim::Deployment;
 
-/// The chart's reference in commands. No cluster records where a chart came from, so it is the
-/// variable that the guide uses.
-const CHART: &str = r#""${CHART:?set it to the chart of Belay}""#;
+/// Says how the manual installs Belay.
+pub fn how_to_install(flags: &ClusterFlags) -> String {
+    let options = "-n belay-system --create-namespace -f belay.yaml --wait";
+    let command = flags.helm(format!("upgrade --install belay {CHART} {options}"));
+    format!("save Belay's values as belay.yaml, as its README shows, and run: {command}")
+}
 
-/// Returns the command that installs Belay.
-pub fn install_command(flags: &ClusterFlags) -> String {
-    flags.helm(format!("install belay {CHART} -n belay-system --create-namespace"))
+/// Returns the commands that create these namespaces. An upgrade of the chart fails while one in
+/// `writeNamespaces` is gone, and to shorten that list is not Belay's decision.
+pub fn create_namespaces(gone: &[String]) -> impl Iterator<Item = Suggestion> {
+    gone.iter().map(|name| Suggestion::Kubectl(format!("kubectl create namespace {}", quote(name))))
 }
 
 /// The namespace and name of the operator's Lease, which are also those of its Deployment.
@@ -39,6 +43,15 @@ impl<'s> OperatorName<'s> {
 pub struct OperatorDeployment<'d>(pub &'d Deployment);
 
 impl<'d> OperatorDeployment<'d> {
+    /// Finds the operator that has written a status.
+    pub fn find(deployments: &'d [Deployment], status: &TargetStatus) -> Option<Self> {
+        let OperatorName { namespace, name } = OperatorName::from_status(status)?;
+        let deployment = deployments.iter().find(|deployment| {
+            deployment.namespace().as_deref() == Some(namespace) && deployment.name_any() == name
+        });
+        deployment.map(Self)
+    }
+
     /// Returns the values of an option, such as `allow-host`, from the arguments and from the
     /// environment. A flag without a value counts as `true`.
     pub fn option_values(self, option: &str) -> Vec<&'d str> {
@@ -92,23 +105,33 @@ impl<'d> OperatorDeployment<'d> {
 
     /// Returns the command that turns a value of the chart on.
     pub(super) fn command_to_enable(self, value: &str) -> Suggestion {
-        self.command_to_set(format!("{value}=true"))
+        self.command_to_upgrade(&[format!("{value}=true")])
     }
 
-    /// Returns the command that sets one `KEY=VALUE` of the chart.
-    pub fn command_to_set(self, value: String) -> Suggestion {
-        Suggestion::Helm(format!("helm {}", self.upgrade_with(&[value])))
+    /// Returns the command that upgrades the chart, and sets these `KEY=VALUE`.
+    pub fn command_to_upgrade(self, values: &[String]) -> Suggestion {
+        Suggestion::Helm(format!("helm {}", self.upgrade_with(values)))
+    }
+
+    /// Returns the chart's `writeNamespaces`, or `None` if it has no such list.
+    pub fn write_namespaces(self) -> Option<Vec<&'d str>> {
+        // An empty list has one empty value.
+        let mut listed = self.option_values("write-namespaces");
+        if listed.is_empty() {
+            return None;
+        }
+        listed.retain(|name| !name.is_empty());
+        Some(listed)
+    }
+
+    /// Returns the ClusterRole that the chart binds in each of those namespaces.
+    pub fn write_role(self) -> String {
+        format!("{}:{}:write", self.0.namespace().unwrap_or_default(), self.0.name_any())
     }
 
     /// Returns `writeNamespaces={…}` with this namespace added, if there is a list that lacks it.
     pub fn write_namespaces_with(self, namespace: &str) -> Option<String> {
-        // An empty list has one empty value.
-        let mut listed = self.option_values("write-namespaces");
-        if listed.is_empty() || listed.contains(&namespace) {
-            return None;
-        }
-
-        listed.retain(|name| !name.is_empty());
+        let mut listed = self.write_namespaces().filter(|listed| !listed.contains(&namespace))?;
         listed.push(namespace);
         Some(format!("writeNamespaces={{{}}}", listed.join(",")))
     }
@@ -118,11 +141,8 @@ impl<'d> OperatorDeployment<'d> {
         let release =
             self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
         let namespace = self.0.namespace().unwrap_or_default();
-        let options: Vec<_> =
-            values.iter().map(|value| format!("--set {}", quote(value))).collect();
-        format!(
-            "upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values {}",
-            options.join(" ")
-        )
+        let options: String =
+            values.iter().map(|value| [" --set ", &quote(value)].concat()).collect();
+        format!("upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values{options}")
     }
 }

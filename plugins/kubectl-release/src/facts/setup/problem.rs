@@ -13,7 +13,7 @@ pub struct SetupProblem {
 }
 
 impl SetupProblem {
-    pub(super) fn certain(message: String, fixes: Vec<Suggestion>) -> Self {
+    pub fn certain(message: String, fixes: Vec<Suggestion>) -> Self {
         Self { message, fixes, is_guess: false }
     }
 

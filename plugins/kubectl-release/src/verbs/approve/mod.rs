@@ -115,7 +115,7 @@ pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result
     }
 
     print_result(written.first().unwrap_or(first_release), "approved", &args.change, session)?;
-    session.out.print_note(format!("hint: {}", target.command(NextStep::Watch)))?;
+    session.out.print_note(format!("hint: {}", target.command_to_follow()))?;
     Ok(Exit::Done)
 }
 
@@ -212,7 +212,8 @@ fn only_waiting_candidate(target: &Target) -> Result<&CandidateStatus, Error> {
 
     let name = &snapshot.name;
     if waiting.is_empty() {
-        let message = format!("no version of {name} waits for an approval or a window");
+        let why = target.why_read_only().map(|why| format!("; {why}")).unwrap_or_default();
+        let message = format!("no version of {name} waits for an approval or a window{why}");
         return Err(Error::other(message).with_hint(target.command(NextStep::Why)));
     }
 
@@ -264,7 +265,9 @@ fn find_release_to_approve<'s>(
 
     // Another gate explains why there is no Release. A version that waits only for an approval or
     // a window is about to get one.
-    let why = if let Some(candidate) = candidate
+    let why = if let Some(why) = target.why_read_only() {
+        why.to_owned()
+    } else if let Some(candidate) = candidate
         && let Some(gate) = candidate.gate()
         && let Some(message) = &candidate.message
         && !matches!(gate.known(), Some(Gate::Approval | Gate::Window))

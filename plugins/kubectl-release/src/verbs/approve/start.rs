@@ -60,6 +60,10 @@ fn remaining_waits(
 ) -> Vec<String> {
     let is_group = members.len() > 1;
     let mut waits = Vec::new();
+    if target.why_read_only().is_some() {
+        let namespace = &target.snapshot.namespace;
+        waits.push(format!("somebody has added {namespace} to writeNamespaces in Belay's values"));
+    }
     for member in members {
         waits.extend(waits_in_status(target, member, version, is_group));
     }

@@ -276,7 +276,7 @@ impl Action {
         let namespace = self.target.namespace.clone();
         let mut global = dashboard.global.clone();
         global.cluster.namespace = Some(namespace.clone());
-        let cluster = Cluster { namespace, has_namespace_flag: true, ..dashboard.cluster.clone() };
+        let cluster = Cluster { namespace, ..dashboard.cluster.clone() };
         Session::for_dashboard(global, out, cluster, review)
     }
 }

@@ -12,12 +12,12 @@ use kube::{
     api::{ApiResource, ListParams},
 };
 
-use super::{NO_OBJECT, notifications};
+use super::{NO_OBJECT, notifications, write_access};
 use crate::{
     Cluster,
     facts::{
         doctor::{Check, Finding, Level},
-        setup::install_command,
+        setup::{OperatorDeployment, how_to_install},
         version::{Build, Skew, skew},
     },
     read::{
@@ -33,6 +33,8 @@ use crate::{
 pub(super) struct InstallationReport {
     pub(super) findings: Vec<Finding>,
     pub(super) operators: Fact<Vec<Deployment>>,
+    /// The namespaces in the operators' `writeNamespaces` that are known not to exist.
+    pub(super) gone_namespaces: Vec<String>,
     pub(super) server_version: Fact<String>,
 }
 
@@ -72,10 +74,17 @@ pub(super) async fn check(
         }
     }
     findings.push(permissions);
-    for operator in operators.items() {
-        findings.extend(notifications::check(cluster, operator).await);
+
+    let mut gone_namespaces = Vec::new();
+    for deployment in operators.items() {
+        findings.extend(notifications::check(cluster, deployment).await);
+
+        let operator = OperatorDeployment(deployment);
+        let gone = cluster.find_gone_namespaces(operator).await;
+        findings.extend(write_access::check(cluster, operator, &gone, namespace).await);
+        gone_namespaces.extend(gone);
     }
-    InstallationReport { findings, operators, server_version }
+    InstallationReport { findings, operators, gone_namespaces, server_version }
 }
 
 /// Checks that the API server serves Belay's kinds.
@@ -101,7 +110,7 @@ async fn check_served(cluster: &Cluster) -> Finding {
     if !missing.is_empty() {
         let message = format!("not served in {VERSION}: {}", missing.join(", "));
         return Finding::new(Check::Served, Level::Error, NO_OBJECT, message)
-            .with_fix(install_command(&cluster.flags));
+            .with_fix(how_to_install(&cluster.flags));
     }
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));

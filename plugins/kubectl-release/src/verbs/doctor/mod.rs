@@ -6,6 +6,7 @@ mod notifications;
 mod releases;
 mod targets;
 mod text;
+mod write_access;
 
 use std::collections::BTreeSet;
 
@@ -57,13 +58,13 @@ pub(crate) async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<
     let namespace = cluster.scope(args.all_namespaces);
     let installation = install::check(&cluster, &prefix, namespace).await;
     let heading = format_heading(&cluster, &installation);
-    let InstallationReport { mut findings, operators, .. } = installation;
+    let mut findings = installation.findings.clone();
     let lacks_crds = findings
         .iter()
         .any(|finding| finding.check == Check::Served && finding.level == Level::Error);
 
     let mut checked = CheckedTargets::default();
-    match targets::check(&cluster, args, prefix_flag.as_ref(), &guards, &operators, now).await {
+    match targets::check(&cluster, args, prefix_flag.as_ref(), &guards, &installation, now).await {
         Ok(targets) => checked = targets,
         // Without the CRDs there are no targets, which a finding has reported. A name can then only
         // be a Helm release.

@@ -13,7 +13,7 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::{NO_OBJECT, args::DoctorArgs};
+use super::{NO_OBJECT, args::DoctorArgs, install::InstallationReport};
 use crate::{
     Cluster, Error,
     error::ErrorClass,
@@ -22,7 +22,7 @@ use crate::{
         summary::TargetSummary,
     },
     read::{
-        Fact, NamespacedName, Snapshot, SnapshotParts,
+        NamespacedName, Snapshot, SnapshotParts,
         api::{api_resource, deserialize_object},
         slim::Deployment,
         unsupported::{UnfollowedWorkload, WorkloadSearch},
@@ -57,7 +57,7 @@ pub(super) async fn check(
     args: &DoctorArgs,
     prefix_flag: Option<&AnnotationPrefix>,
     guards: &Guards,
-    operators: &Fact<Vec<Deployment>>,
+    installation: &InstallationReport,
     now: Timestamp,
 ) -> Result<CheckedTargets, Error> {
     let default_namespace = cluster.namespace.as_str();
@@ -79,8 +79,9 @@ pub(super) async fn check(
     let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
     let checks = names.iter().map(|NamespacedName { namespace, name }| async move {
         let mut snapshot = read_target(cluster, namespace, name).await;
-        snapshot.operator_deployments = operators.clone();
-        check_snapshot(cluster, &snapshot, prefix_flag, guards, now)
+        snapshot.operator_deployments = installation.operators.clone();
+        snapshot.gone_namespaces.clone_from(&installation.gone_namespaces);
+        check_snapshot(&snapshot, prefix_flag, guards, now)
     });
     for target in stream::iter(checks).buffered(MAX_CONCURRENT_READS).collect::<Vec<_>>().await {
         checked.add(target);
@@ -153,16 +154,13 @@ async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot
 }
 
 fn check_snapshot(
-    cluster: &Cluster,
     snapshot: &Snapshot,
     prefix_flag: Option<&AnnotationPrefix>,
     guards: &Guards,
     now: Timestamp,
 ) -> CheckedTargets {
     let prefix = snapshot.prefix(prefix_flag);
-    let namespace = cluster.flag_for_namespace(&snapshot.namespace);
-    let findings =
-        check_target(&TargetInputs { snapshot, prefix: &prefix, namespace, guards }, now);
+    let findings = check_target(&TargetInputs { snapshot, prefix: &prefix, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
     let release = snapshot.helm_records.items().first().and_then(NamespacedName::from_helm_record);

@@ -19,7 +19,7 @@ use crate::{
         live::LiveWorkload,
         timeline::TimelineRow,
     },
-    print::{Line, Table, object},
+    print::{Line, Table, object, table::Shrink},
     read::{Snapshot, SnapshotParts},
 };
 
@@ -158,6 +158,9 @@ fn print_table(
     let mut table = Table::new(&[COLUMNS, wide_columns].concat())
         .with_headers(!args.no_headers)
         .with_whole_commits(args.output.is_wide());
+    if let Some(columns) = session.out.columns() {
+        table.fit(columns, &[Shrink::MoveBelow("NOTE")]);
+    }
 
     for entry in rows {
         // The table drops the last cell unless it has the wide column.

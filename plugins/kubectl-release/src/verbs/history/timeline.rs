@@ -19,6 +19,7 @@ use crate::{
     print::{
         Line, Table,
         object::{self, REPORT_VERSION},
+        table::Shrink,
     },
     read::{
         Object,
@@ -123,6 +124,9 @@ fn print_table(
     let mut table = Table::new(&[&COLUMNS[hidden_columns..], wide_columns].concat())
         .with_headers(!args.no_headers)
         .with_whole_commits(args.output.is_wide());
+    if let Some(columns) = session.out.columns() {
+        table.fit(columns, &[Shrink::MoveBelow("NOTE")]);
+    }
 
     for change in changes {
         let version = change.version.as_deref().unwrap_or_default();

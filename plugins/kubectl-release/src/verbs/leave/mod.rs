@@ -3,7 +3,9 @@
 mod patch;
 
 use belay_api::{NextStep, annotations::AnnotationKey};
-use belay_engine::{annotations::is_helm, history::has_ended};
+use belay_engine::{
+    advice::Suggestion, annotations::is_helm, history::has_ended, plan::command_to_end_pause,
+};
 use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -127,6 +129,7 @@ fn plan_lines(target: &Target) -> Vec<Line> {
     if !target.snapshot.rollbacks.values().all(has_ended) {
         lines.push(row("warning", "a Rollback is under way and will not be finished"));
     }
+    lines.extend(rows_about_pause(target).into_iter().flatten());
 
     // Several containers often have the same forecast, which is then printed once.
     let forecasts = forecast_upgrades(target);
@@ -147,6 +150,16 @@ fn plan_lines(target: &Target) -> Vec<Line> {
     }
     lines.push(Line::new());
     lines
+}
+
+/// Where the operator may not write, it cannot end its pause, and no status shows that afterwards.
+fn rows_about_pause(target: &Target) -> Option<[Line; 2]> {
+    target.why_read_only()?;
+    let pause = target.snapshot.status()?.pause.as_ref()?;
+    let command = command_to_end_pause(pause, &target.snapshot.namespace, &target.prefix)?;
+
+    let warning = format!("the ScaledObject {} stays paused, until you run:", pause.scaled_object);
+    Some([row("warning", warning), row("", target.command(Suggestion::Kubectl(command)))])
 }
 
 /// Forecasts the next `helm upgrade` after Belay has left.

@@ -114,11 +114,11 @@ pub(super) fn on_next_command(
 
     let (workload, namespace) =
         match suitable.iter().find(|used| used.namespace == cluster.namespace) {
-            Some(used) => (used.workload(), cluster.flag_for_namespace(&used.namespace)),
-            None => ("WORKLOAD".to_owned(), Some("NAMESPACE")),
+            Some(used) => (used.workload(), used.namespace.as_str()),
+            None => ("WORKLOAD".to_owned(), "NAMESPACE"),
         };
-    let mut words = vec!["release outdated".to_owned(), workload];
-    words.extend(namespace.map(|name| format!("-n {}", quote(name))));
+    let mut words =
+        vec!["release outdated".to_owned(), workload, format!("-n {}", quote(namespace))];
     words.extend(args.registry_options());
     let command = cluster.flags.kubectl(words.join(" "));
     Some(format!("To see the steps for a workload, run `{command}`"))

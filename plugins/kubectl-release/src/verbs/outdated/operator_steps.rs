@@ -6,7 +6,10 @@
 use std::path::Path;
 
 use belay_api::shell::{ClusterFlags, quote};
-use belay_engine::workload::WorkloadKind;
+use belay_engine::{
+    advice::{Placeholders, SAVE_VALUES},
+    workload::WorkloadKind,
+};
 use belay_registry::AllowedHost;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -15,7 +18,7 @@ use super::steps::Step;
 use crate::{
     facts::{
         outdated::{ImageUse, RegistryNeeds},
-        setup::{OperatorDeployment, RoleBinding},
+        setup::{OperatorDeployment, RoleBinding, create_namespaces},
     },
     read::operator_access::{AUTHORITY_SECRET, OperatorAccess},
 };
@@ -84,12 +87,12 @@ impl OperatorSteps<'_> {
         let mut sentences = vec!["Give the operator what it lacks for this workload.".to_owned()];
         sentences.extend(remarks);
         if !values.is_empty() {
+            let placeholders =
+                Placeholders { cluster: Some(self.flags), ..Placeholders::default() };
+            let create = create_namespaces(&access.gone_namespaces);
+            before.extend(create.filter_map(|step| placeholders.show(&step)));
             before.push(self.flags.helm(format!("{} --wait", operator.upgrade_with(&values))));
-            sentences.push(
-                "Also add the values to your file of Belay's values, so that its next upgrade \
-                 keeps them."
-                    .to_owned(),
-            );
+            sentences.push(format!("{SAVE_VALUES}."));
         }
 
         let lines = [before, after].concat();
@@ -142,7 +145,7 @@ impl OperatorSteps<'_> {
     fn values(&self) -> Option<Step> {
         let RegistryNeeds { hosts, authority, pull_secrets, .. } = self.needs;
         let mut sentences = vec![
-            "The operator needs these in the values of Belay's chart. Add them, or ask its \
+            "The operator needs these in Belay's values, belay.yaml. Add them, or ask its \
              administrator to, and keep the entries that the lists already have."
                 .to_owned(),
         ];

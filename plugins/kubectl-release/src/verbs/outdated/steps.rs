@@ -322,9 +322,7 @@ impl<'a> Steps<'a> {
         if *self.prefix != AnnotationPrefix::default() {
             command = format!("{command} --post-renderer-args=--annotation-prefix={}", self.prefix);
         }
-        if let Some(namespace) = self.cluster.flag_for_namespace(&self.used.namespace) {
-            command = format!("{command} -n {}", quote(namespace));
-        }
+        command = format!("{command} -n {}", quote(&self.used.namespace));
 
         let key_remark = if self.running_tags.is_none() {
             " KEY is the chart's key for it, such as image.tag."

@@ -85,8 +85,10 @@ pub(super) fn print(
         let mut line = Line::new()
             .with(Paint::manager(&owner.manager), name)
             .plain(padding)
-            .dim(format!("  {:1}  {:>age_width$} | ", owner.operation, owner.age(now)))
-            .plain(text);
+            .dim(format!("  {:1}  {:>age_width$} | ", owner.operation, owner.age(now)));
+        // A long value goes on beside the gutter, so that it does not look like a manager's name.
+        let indent = width(&line.plain_text(session.out.style)) + 2 * INDENT;
+        line = line.plain(text).with_hanging_indent(indent);
         if !comment.is_empty() {
             line = line.dim(format!("  # {comment}"));
         }

@@ -87,7 +87,8 @@ pub(super) fn print(
         let path = path.strip_prefix('.').unwrap_or(&path);
         let value = answer.value.map(|value| format!(" = {}", format_on_one_line(value)));
         let line = Line::styled(Paint::Bold, object.name());
-        session.out.print_line(line.plain(format!("  {path}{}", value.unwrap_or_default())))?;
+        let line = line.plain(format!("  {path}{}", value.unwrap_or_default()));
+        session.out.print_line(line.with_hanging_indent(2))?;
         for hint in &answer.hints {
             session.out.print_note(format!("hint: {hint}"))?;
         }

@@ -5,7 +5,7 @@ use std::{pin::pin, time::Duration};
 use belay_api::{
     NextStep, Rollback,
     conditions::{RollbackCondition, find},
-    reasons::SucceededReason,
+    reasons::{InProgressReason, SucceededReason},
     rollback::RollbackStatus,
     values::NamedValue as _,
 };
@@ -89,19 +89,31 @@ async fn watch(
 
 /// Formats a status as one line.
 fn describe_status(status: &RollbackStatus) -> String {
-    let kind = if status.is_terminal() {
-        RollbackCondition::Succeeded
-    } else {
-        RollbackCondition::InProgress
+    let message = status.message.as_deref().filter(|message| !message.is_empty());
+    let reason_of = |kind: RollbackCondition| {
+        find(&status.conditions, kind.as_str()).map(|condition| condition.reason.as_str())
     };
-    let condition = find(&status.conditions, kind.as_str());
-    // The condition is missing until the operator has seen the Rollback.
-    let reason = condition.map_or("Pending", |condition| &condition.reason);
+    let explanation = if status.is_terminal() {
+        reason_of(RollbackCondition::Succeeded).and_then(explain::<SucceededReason>)
+    } else {
+        reason_of(RollbackCondition::InProgress).and_then(explain::<InProgressReason>)
+    };
 
-    match status.message.as_deref() {
-        None | Some("") => reason.to_owned(),
-        Some(message) => format!("{reason} {message}"),
+    let text = match (message, explanation) {
+        (Some(message), _) => message.to_owned(),
+        (None, Some(explanation)) => explanation.clause(),
+        // The conditions are missing until the operator has seen the Rollback.
+        (None, None) => "waiting for the operator".to_owned(),
+    };
+    if status.is_terminal() && !has_succeeded(status) {
+        return format!("the rollback has not succeeded: {text}");
     }
+    text
+}
+
+fn has_succeeded(status: &RollbackStatus) -> bool {
+    find(&status.conditions, RollbackCondition::Succeeded.as_str())
+        .is_some_and(|condition| condition.status == "True")
 }
 
 /// Returns the exit code for a finished Rollback, and prints hints if it has failed.
@@ -110,8 +122,7 @@ fn report_outcome(
     status: &RollbackStatus,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let succeeded = find(&status.conditions, RollbackCondition::Succeeded.as_str());
-    if succeeded.is_some_and(|condition| condition.status == "True") {
+    if has_succeeded(status) {
         return Ok(Exit::Done);
     }
 
@@ -120,6 +131,7 @@ fn report_outcome(
         return Ok(Exit::Bad);
     }
 
+    let succeeded = find(&status.conditions, RollbackCondition::Succeeded.as_str());
     let explanation = succeeded.and_then(|condition| explain::<SucceededReason>(&condition.reason));
     for command in
         explanation.into_iter().flat_map(|explanation| target.suggested_commands(explanation))

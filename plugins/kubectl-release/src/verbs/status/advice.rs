@@ -25,7 +25,7 @@ const COMMAND_GAP: &str = "        ";
 
 impl TargetView<'_> {
     pub(super) fn diagnosis(&self, options: &DisplayOptions) -> Diagnosis {
-        Diagnosis::new(self.snapshot, &self.prefix, options.namespace_flag.as_deref(), options.now)
+        Diagnosis::new(self.snapshot, &self.prefix, options.now)
     }
 
     pub(super) fn advice_lines(
@@ -53,15 +53,18 @@ impl TargetView<'_> {
 
         // The first lines of the page have said what to do about an operator that is down.
         if self.snapshot.outage().is_none() {
-            lines.extend(self.step_lines(diagnosis, options));
+            lines.extend(self.step_lines(diagnosis));
         }
         lines
     }
 
-    fn step_lines(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<Line> {
+    fn step_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {
         // Do not suggest the command that the user has just run.
         let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.shows_status());
-        let steps: Vec<_> = steps.take(MAX_NEXT_STEPS).map(|step| step.text.clone()).collect();
+        // The steps that correct a setup work only together.
+        let is_setup = diagnosis.state.is_read_only || diagnosis.setup_faults().next().is_some();
+        let count = if is_setup { usize::MAX } else { MAX_NEXT_STEPS };
+        let steps: Vec<_> = steps.take(count).map(|step| step.text.clone()).collect();
 
         let mut lines = Vec::new();
         for (index, step) in steps.iter().enumerate() {
@@ -72,7 +75,7 @@ impl TargetView<'_> {
             lines.extend(optional_field("To retry", &retry.command));
         }
         if diagnosis.state.is_bad() {
-            let mut commands = self.commands_for_details(diagnosis, options);
+            let mut commands = self.commands_for_details(diagnosis);
             commands.retain(|command| !steps.contains(command));
             lines.extend(optional_field("See", &commands.join(COMMAND_GAP)));
         }
@@ -118,13 +121,12 @@ impl TargetView<'_> {
 
     /// Returns the commands that show more about a problem. If the image could not be applied, its
     /// owners matter more than the history.
-    fn commands_for_details(&self, diagnosis: &Diagnosis, options: &DisplayOptions) -> Vec<String> {
+    fn commands_for_details(&self, diagnosis: &Diagnosis) -> Vec<String> {
         let first = match diagnosis.cause.as_ref().map(|cause| cause.step) {
             Some(UpdateStep::Apply) => NextStep::Owners,
             _ => NextStep::History,
         };
-        let names = self.snapshot.placeholders(options.namespace_flag.as_deref());
-        [first, NextStep::Why].into_iter().filter_map(|step| names.show(&step.into())).collect()
+        vec![self.snapshot.command(first), self.snapshot.command(NextStep::Why)]
     }
 
     pub(super) fn note_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {

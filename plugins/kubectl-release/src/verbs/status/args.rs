@@ -87,7 +87,6 @@ impl StatusArgs {
         DisplayOptions {
             shows_all_revisions: self.all_revisions || self.output.is_wide(),
             is_wide: self.output.is_wide(),
-            namespace_flag: session.global.namespace_flag().map(str::to_owned),
             style: session.out.style,
             columns: session.out.columns(),
             ..DisplayOptions::new(&session.global, session.out.now())

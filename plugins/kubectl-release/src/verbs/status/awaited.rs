@@ -33,7 +33,7 @@ use crate::{
     facts::{
         arrival::{Arrival, WorkloadState, describe_without_replicas},
         history::image_tag,
-        obstacle::{note_message, selected_candidate},
+        obstacle::{describe_gate, note_message, selected_candidate, why_read_only},
         summary::TargetSummary,
     },
     read::Fact,
@@ -209,11 +209,10 @@ impl AwaitedVersion {
         let release = view.snapshot.releases.values().find(|release| self.matches_release(release));
         let candidate = self.find_candidate(status, release);
         if let Some(candidate) = candidate
-            && let Some(gate) = candidate.gate()
+            && let Some(why) = describe_gate(candidate)
             && !is_no_update(candidate)
         {
-            let message = candidate.message.as_deref().unwrap_or_default();
-            return format!("it waits at {gate}: {message}");
+            return format!("it waits: {why}");
         }
         if candidate.is_some() || release.is_some() {
             return view.summary.sentence();
@@ -312,7 +311,18 @@ impl AwaitedVersion {
             || self.matches_digest(current.digest.as_ref())
         {
             self.was_seen = true;
-            return self.judge_rollout(&summary, workload, active);
+            let arrival = self.judge_rollout(&summary, workload, active);
+            let may_arrive = workload.needs_no_verdict(active)
+                || (self.ends_when_rolled_out && summary.is_rolled_out());
+            return match why_read_only(status) {
+                Some(why) if arrival == Arrival::Pending && !may_arrive => {
+                    Arrival::Failed(format!("is not judged: {why}"))
+                }
+                _ => arrival,
+            };
+        }
+        if let Some(why) = why_read_only(status) {
+            return Arrival::Failed(format!("is not deployed: {why}"));
         }
 
         let candidate = self.find_candidate(status, release);
@@ -494,8 +504,7 @@ fn describe_refusal(candidate: &CandidateStatus) -> Option<String> {
         return None;
     }
 
-    let message = candidate.message.as_deref().unwrap_or_default();
-    Some(format!("is not deployed: {gate}: {message}"))
+    Some(format!("is not deployed: {}", describe_gate(candidate)?))
 }
 
 /// Describes a stall that keeps the awaited version from being deployed. Other stalls concern the

@@ -21,7 +21,7 @@ use crate::{
 pub(crate) struct NewerVersion {
     pub(crate) gate: Gate,
     pub(crate) tag: String,
-    /// Names the tag and the gate, and says why the version waits.
+    /// Names the tag, and says why the version waits.
     pub(crate) message: String,
 }
 

@@ -92,7 +92,11 @@ impl TargetView<'_> {
         } else {
             end.into()
         };
-        Some(options.field_with_detail("Pause", pause::describe(pause_status), detail))
+        Some(options.field_with_detail(
+            "Pause",
+            pause::describe(pause_status, self.snapshot),
+            detail,
+        ))
     }
 
     fn source_line(&self) -> Option<Line> {

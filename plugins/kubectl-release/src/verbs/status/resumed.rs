@@ -1,5 +1,5 @@
-//! Tells whether a status is older than a `resume`. A wait that starts right after that command
-//! must not fail on the hold, block or stall that the command has just lifted.
+//! Tells whether a status is older than a `resume`, or than a change of `writeNamespaces`. A wait
+//! that starts right after such a command must not fail on what the command has just lifted.
 
 use belay_api::{
     AnnotationPrefix, Release,
@@ -10,7 +10,7 @@ use belay_api::{
 use belay_engine::history::{activations, is_same_tag, tag};
 
 use super::view::TargetView;
-use crate::{Cluster, verbs::resume::allowed_run};
+use crate::{Cluster, facts::setup::OperatorDeployment, verbs::resume::allowed_run};
 
 impl TargetView<'_> {
     /// Whether the status still reports something that `resume` has already lifted.
@@ -21,6 +21,19 @@ impl TargetView<'_> {
         // The operator polls namespaces, so it sees the end of a freeze a few seconds late.
         self.reports_hold_that_no_workload_has()
             && cluster.is_frozen(&self.snapshot.namespace, &self.prefix).await == Some(false)
+    }
+
+    /// Whether the status says that the namespace is not in `writeNamespaces`, although the
+    /// operator's Deployment has it by now.
+    pub(super) async fn predates_listing(&self, cluster: &Cluster) -> bool {
+        if !self.summary.is_read_only {
+            return false;
+        }
+
+        let operators = cluster.list_operators_with_fallback(self.status.instance.as_deref()).await;
+        OperatorDeployment::find(&operators.unwrap_or_default(), &self.status).is_some_and(
+            |operator| operator.write_namespaces_with(&self.snapshot.namespace).is_none(),
+        )
     }
 
     fn reports_hold_that_no_workload_has(&self) -> bool {

@@ -22,7 +22,9 @@ use crate::{
     Cluster, Error, Exit, Session,
     cli::output::Format,
     error::ErrorClass,
-    facts::{arrival::Arrival, diagnosis::Diagnosis, summary::TargetSummary},
+    facts::{
+        arrival::Arrival, diagnosis::Diagnosis, obstacle::why_read_only, summary::TargetSummary,
+    },
     print::object,
     read::{Fact, Snapshot, SnapshotParts, lease::Outage},
 };
@@ -46,7 +48,7 @@ enum Presentation {
 /// How a watch ends.
 struct Ending {
     exit: Exit,
-    /// Why the version of `--for` will not arrive, or that no pod runs it.
+    /// Why the state or the version of `--for` will not arrive, or that no pod runs it.
     note: Option<String>,
 }
 
@@ -97,8 +99,12 @@ pub(super) async fn run(
         let is_resuming = args.until != Some(Until::Held)
             && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;
-        let ending =
+        let mut ending =
             if is_resuming { None } else { decide_ending(&view, awaited.as_mut(), deadline, args) };
+        let has_failed = ending.as_ref().is_some_and(|ending| ending.exit == Exit::Bad);
+        if has_failed && view.predates_listing(&cluster).await {
+            ending = None;
+        }
         if deadline == Deadline::Passed && ending.is_none() {
             let diagnosis = view.diagnosis(&args.display_options(session));
             return Err(timeout_error(args, &view, &diagnosis, awaited.as_ref()));
@@ -231,7 +237,11 @@ fn decide_ending(
     }
 
     let ending = match awaited {
-        None => Ending { exit: exit_code(&view.summary, args.until)?, note: None },
+        None => {
+            let exit = exit_code(&view.summary, args.until)?;
+            let why = why_read_only(&view.status).filter(|_| exit == Exit::Bad);
+            Ending { exit, note: why.map(str::to_owned) }
+        }
         Some(awaited) => match awaited.check(view, Instant::now(), deadline) {
             Arrival::Pending => return None,
             Arrival::Arrived => Ending { exit: Exit::Done, note: awaited.note_on_arrival(view) },
@@ -257,6 +267,7 @@ fn exit_code(summary: &TargetSummary, until: Option<Until>) -> Option<Exit> {
         _ if summary.is_final() && summary.is_bad() => Some(Exit::Bad),
         // A held target does not become ready by itself.
         Some(Until::Ready) if is_held => Some(Exit::Bad),
+        Some(Until::Ready | Until::RolledOut) if summary.is_read_only => Some(Exit::Bad),
         None if summary.is_final() => Some(Exit::Done),
         _ => None,
     }

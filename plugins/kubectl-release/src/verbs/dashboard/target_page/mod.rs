@@ -121,8 +121,7 @@ impl TargetPage {
             return page;
         }
 
-        let namespace = Some(snapshot.namespace.as_str());
-        let diagnosis = Diagnosis::new(snapshot, &inputs.prefix, namespace, options.now);
+        let diagnosis = Diagnosis::new(snapshot, &inputs.prefix, options.now);
         let (icon, state) = words::state(&diagnosis.state, snapshot.status());
         page.state = match snapshot.outage() {
             Some(_) => Badge::new(Icon::Warn, "Unknown"),

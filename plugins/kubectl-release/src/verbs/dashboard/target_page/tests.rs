@@ -16,7 +16,6 @@ pub(crate) fn options() -> DisplayOptions {
         uses_absolute_time: false,
         shows_all_revisions: false,
         is_wide: false,
-        namespace_flag: None,
         cluster_flags: ClusterFlags::default(),
         prefix_flag: None,
         style: Style::default(),
