@@ -183,7 +183,7 @@ allowDeployments: []
 # Belay can keep the end of a failed version's log, which a rollback deletes with the pods.
 failureLogs:
   # Whether Belay keeps the last lines for `kubectl release why` and the dashboard. This lets the operator read the logs
-  # of pods in every namespace that it watches. Everybody who may read a ReleaseTarget can read its lines. Turning this
+  # of pods wherever it may change workloads. Everybody who may read a ReleaseTarget can read its lines. Turning this
   # off deletes them.
   enabled: false
 
@@ -198,7 +198,7 @@ analysis:
 # Belay can run a database migration before each update.
 migrations:
   # Whether Belay runs the Job that a workload names in its annotation `before`, once for each version. This lets the
-  # operator create Jobs in every namespace that it watches.
+  # operator create Jobs wherever it may change workloads.
   enabled: false
 
 # The Argo CD server that carries out Rollbacks with the driver argocd.

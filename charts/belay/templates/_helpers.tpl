@@ -129,9 +129,35 @@ architecture are no default values, because those would also apply to an image t
 {{- else if or (eq .Values.scope "namespace") .Values.registry.pullSecretNamespaces -}}true{{- end -}}
 {{- end -}}
 
+{{/* Rejects each of `.entries` that does not match `.pattern`, and says what to write instead. */}}
+{{- define "belay.validateEntries" -}}
+{{- range .entries -}}
+{{- if not (regexMatch $.pattern .) -}}
+{{- fail (printf "%s has the entry %q: write %s" $.name . $.form) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "belay.validateLists" -}}
+{{- $namespaces := dict "pattern" "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$" "form" "the name of one namespace, without wildcards, as in shop" -}}
+{{- include "belay.validateEntries" (merge (dict "name" "writeNamespaces" "entries" .Values.writeNamespaces) $namespaces) -}}
+{{- include "belay.validateEntries" (merge (dict "name" "registry.pullSecretNamespaces" "entries" .Values.registry.pullSecretNamespaces) $namespaces) -}}
+{{- range (.Values.notifications).webhooks -}}
+{{- include "belay.validateEntries" (merge (dict "name" "a webhook's namespaces" "entries" .namespaces) $namespaces) -}}
+{{- end -}}
+{{- $images := `((([A-Za-z0-9-]+\.)+[A-Za-z0-9-]+|localhost)(:[0-9]+)?|[A-Za-z0-9-]+:[0-9]+)(/[a-z0-9][-._a-z0-9]*)*` -}}
+{{- include "belay.validateEntries" (dict "name" "registry.allow" "entries" .Values.registry.allow "pattern" (printf "^%s$" $images)
+  "form" "a registry's host and perhaps a path, without wildcards, as in ghcr.io/acme") -}}
+{{- include "belay.validateEntries" (dict "name" "registry.credentials.for" "entries" (.Values.registry.credentials).for "pattern" (printf `^[-*?a-z0-9]+=%s(/\*)?$` $images)
+  "form" "the namespace, an equals sign, and a registry's host and perhaps a path, as in team-*=ghcr.io/acme") -}}
+{{- include "belay.validateEntries" (dict "name" "allowHosts" "entries" .Values.allowHosts "pattern" `^(https?://)?([-.A-Za-z0-9]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?$`
+  "form" "one host and perhaps its port, as in registry.corp:443 or http://registry.corp:5000") -}}
+{{- end -}}
+
 {{/* Rejects invalid combinations of values. The schema checks single values, unless its pattern would explain nothing. */}}
 {{- define "belay.validate" -}}
 {{- include "belay.validateSecrets" . -}}
+{{- include "belay.validateLists" . -}}
 {{- if and (eq .Values.scope "namespace") (include "belay.listsNamespaces" .) -}}
 {{- fail "writeNamespaces needs scope=cluster: with scope=namespace, Belay changes only its own namespace, so remove the list" -}}
 {{- end -}}
