@@ -27,12 +27,12 @@ jobs:
     steps:
     - uses: actions/checkout@v5
     # These four steps build the image. Yours can differ, but must have pushed it when they end.
-    - uses: docker/login-action@v3
+    - uses: docker/login-action@v4
       with:
         registry: ghcr.io
         username: ${{ github.actor }}
         password: ${{ github.token }}
-    - uses: docker/metadata-action@v5
+    - uses: docker/metadata-action@v6
       id: image
       with:
         images: ghcr.io/${{ github.repository }}
@@ -45,7 +45,7 @@ jobs:
       env:
         IMAGE: ${{ steps.image.outputs.tags }}
       run: if docker buildx imagetools inspect "$IMAGE"; then echo built=true >> "$GITHUB_OUTPUT"; fi
-    - uses: docker/build-push-action@v6
+    - uses: docker/build-push-action@v7
       if: steps.earlier.outputs.built != 'true'
       with:
         context: .
@@ -62,9 +62,12 @@ jobs:
         }
         fetch belay "$BELAY_ARCHIVE_SHA256"
         fetch kubectl-release "$PLUGIN_ARCHIVE_SHA256"
-        export HELM_PLUGINS="$tools/plugins"
+        # The job's own folder also gets the plugins that Helm has already, or installs later.
+        plugins=$(helm env HELM_PLUGINS)
+        if [ -d "$plugins" ]; then cp -R "$plugins/." "$tools/plugins" && rm -rf "$tools/plugins/belay"; fi
+        export HELM_DATA_HOME="$tools" HELM_PLUGINS="$tools/plugins"
         "$tools/belay" install-plugin
-        echo "HELM_PLUGINS=$HELM_PLUGINS" >> "$GITHUB_ENV"
+        printf '%s\n' "HELM_DATA_HOME=$HELM_DATA_HOME" "HELM_PLUGINS=$HELM_PLUGINS" >> "$GITHUB_ENV"
         echo "$tools" >> "$GITHUB_PATH"
     - name: Log in to the cluster
       # You can replace this step with your cloud provider's login.

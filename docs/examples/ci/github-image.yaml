@@ -26,12 +26,12 @@ jobs:
     steps:
     - uses: actions/checkout@v5
     # These four steps build the image. Yours can differ, but must have pushed it when they end.
-    - uses: docker/login-action@v3
+    - uses: docker/login-action@v4
       with:
         registry: ghcr.io
         username: ${{ github.actor }}
         password: ${{ github.token }}
-    - uses: docker/metadata-action@v5
+    - uses: docker/metadata-action@v6
       id: image
       with:
         images: ghcr.io/${{ github.repository }}
@@ -44,7 +44,7 @@ jobs:
       env:
         IMAGE: ${{ steps.image.outputs.tags }}
       run: if docker buildx imagetools inspect "$IMAGE"; then echo built=true >> "$GITHUB_OUTPUT"; fi
-    - uses: docker/build-push-action@v6
+    - uses: docker/build-push-action@v7
       if: steps.earlier.outputs.built != 'true'
       with:
         context: .

@@ -24,8 +24,11 @@ jobs:
         curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
         echo "$BELAY_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
         tar -xzf "$tools/$archive" -C "$tools" belay
-        export HELM_PLUGINS="$tools/plugins"
+        # The job's own folder also gets the plugins that Helm has already, or installs later.
+        plugins=$(helm env HELM_PLUGINS)
+        if [ -d "$plugins" ]; then cp -R "$plugins/." "$tools/plugins" && rm -rf "$tools/plugins/belay"; fi
+        export HELM_DATA_HOME="$tools" HELM_PLUGINS="$tools/plugins"
         "$tools/belay" install-plugin
-        echo "HELM_PLUGINS=$HELM_PLUGINS" >> "$GITHUB_ENV"
+        printf '%s\n' "HELM_DATA_HOME=$HELM_DATA_HOME" "HELM_PLUGINS=$HELM_PLUGINS" >> "$GITHUB_ENV"
         echo "$tools" >> "$GITHUB_PATH"
     - run: helm upgrade --install web ./chart --namespace shop --post-renderer belay

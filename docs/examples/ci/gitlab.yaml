@@ -17,7 +17,10 @@ deploy:
     curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
     echo "$BELAY_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
     tar -xzf "$tools/$archive" -C "$tools" belay
-    export PATH="$tools:$PATH" HELM_PLUGINS="$tools/plugins"
+    # The job's own folder also gets the plugins that Helm has already, or installs later.
+    plugins=$(helm env HELM_PLUGINS)
+    if [ -d "$plugins" ]; then cp -R "$plugins/." "$tools/plugins" && rm -rf "$tools/plugins/belay"; fi
+    export PATH="$tools:$PATH" HELM_DATA_HOME="$tools" HELM_PLUGINS="$tools/plugins"
     belay install-plugin
   script:
   - helm upgrade --install web ./chart --namespace shop --post-renderer belay

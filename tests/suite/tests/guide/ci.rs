@@ -110,6 +110,23 @@ fn serve_as(runner: &Path, program: &str, content: Vec<u8>) -> Result<String> {
     Ok(sha256(&archive))
 }
 
+/// Uses a plugin that the runner has, and one that the job installs. Helm 4 unpacks an archive into
+/// its data folder, whatever `HELM_PLUGINS` says.
+const OTHER_PLUGINS: &str = "
+tar -czf later-1.0.0.tgz later
+helm plugin install ./later-1.0.0.tgz --verify=false || helm plugin install ./later
+helm earlier
+helm later
+";
+
+/// Writes a Helm plugin that is named after its folder.
+fn write_plugin(folder: &Path) -> Result<()> {
+    let name = folder.file_name().context("no name")?.display();
+    fs::create_dir_all(folder)?;
+    let manifest = format!("name: {name}\nversion: 1.0.0\ncommand: echo {name} works\n");
+    Ok(fs::write(folder.join("plugin.yaml"), manifest)?)
+}
+
 #[rstest]
 #[case::github("github", Binary::Helm4)]
 #[case::gitlab_with_helm_3("gitlab", Binary::Helm3)]
@@ -128,6 +145,9 @@ async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
     let checksum = serve_archive(runner, "belay")?;
     let mut job = Job::read(service)?;
     job.script = job.script.replace("shop", &cluster.namespace("ci").await?);
+    job.script.push_str(OTHER_PLUGINS);
+    write_plugin(&runner.join(".local/share/helm/plugins/earlier"))?;
+    write_plugin(&runner.join("later"))?;
 
     let refused = job.run(runner, &sha256(b"another archive")).await?;
     let said = String::from_utf8_lossy(&refused.stdout);
@@ -136,6 +156,7 @@ async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
         let ran = job.run(runner, &checksum).await?;
         let said = String::from_utf8_lossy(&ran.stdout);
         ensure!(ran.status.success() && said.contains(revision), "{ran:?}");
+        ensure!(said.contains("earlier works") && said.contains("later works"), "{ran:?}");
     }
     Ok(())
 }
