@@ -35,9 +35,9 @@ pub(super) const ACTS: [Act; 11] = [
     Act { title: "A release is published", play: |stage| Box::pin(first_update(stage)) },
     Act { title: "Helm 3 without belay", play: |stage| Box::pin(helm3_without_belay(stage)) },
     Act { title: "Helm 4 without belay", play: |stage| Box::pin(helm4_without_belay(stage)) },
-    Act { title: "A broken release", play: |stage| Box::pin(broken(stage)) },
     Act { title: "Helm 3 with belay", play: |stage| Box::pin(helm3_with_belay(stage)) },
     Act { title: "Helm 4 with belay", play: |stage| Box::pin(helm4_with_belay(stage)) },
+    Act { title: "A broken release", play: |stage| Box::pin(broken(stage)) },
     Act { title: "A person rolls back", play: |stage| Box::pin(manual_rollback(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
     Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
@@ -140,7 +140,7 @@ async fn helm3_without_belay(stage: &Stage) -> Result<String> {
 
     let live = web.live().await?;
     ensure!(live == web.image("1.0.0"), "{live} is live");
-    tell::fact("Helm 3 has put 1.0.0 back without a warning");
+    tell::fact("Helm 3 has put 1.0.0 back, and the upgrade has succeeded");
 
     web.wait_for_reason("ImageReverted").await?;
     web.wait_for_reason("ReassertBackoff").await?;
