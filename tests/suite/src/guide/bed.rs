@@ -44,6 +44,17 @@ const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
 /// The chat service that pages name.
 const CHAT: &str = "https://hooks.slack.com";
 
+/// What the installation and the guide's index have left a reader with, in the page's own namespace.
+const AFTER_INSTALLATION: &str = r#"```console
+$ kubectl create namespace shop
+$ kubectl config set-context --current --namespace shop
+$ belay install-plugin --helm helm || true
+$ helm get values belay -n belay-system -o yaml > belay.yaml
+$ if grep -q ^writeNamespaces belay.yaml; then sed -i 's/^writeNamespaces:$/&\n- shop/' belay.yaml &&
+>   helm upgrade belay "$CHART" -n belay-system -f belay.yaml --wait; fi
+```
+"#;
+
 pub fn read_page(name: &str) -> Result<String> {
     fs::read_to_string(top(&format!("docs/guide/{name}.md")))
         .with_context(|| format!("read the page {name}"))
@@ -114,18 +125,28 @@ impl Bed {
         Ok(bed)
     }
 
-    /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version.
+    /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version. The file of
+    /// the same name in the tests' folder `after` goes on where the page ends.
     pub async fn play(&self, name: &str) -> Result<()> {
         let text = read_page(name)?;
+        let file = top(&format!("tests/suite/tests/guide/after/{name}.md"));
+        let after = if file.exists() { fs::read_to_string(file)? } else { String::new() };
+        let start = if text.contains("$ kubectl create namespace shop\n") {
+            ""
+        } else {
+            AFTER_INSTALLATION
+        };
+        let parts = [start, &text, &after];
+
         let told = |error: anyhow::Error| {
             anyhow::anyhow!("docs/guide/{name}.md: {error:#}\n{}", self.trouble())
         };
         if Page::read(&text, Major::Four)?.for_each_helm {
-            let three = self.play_with(name, &text, Major::Three, "-3");
-            let four = self.play_with(name, &text, Major::Four, "-4");
+            let three = self.play_parts(name, &parts, Major::Three, "-3");
+            let four = self.play_parts(name, &parts, Major::Four, "-4");
             return tokio::try_join!(three, four).map(drop).map_err(told);
         }
-        self.play_with(name, &text, Major::Four, "").await.map(drop).map_err(told)
+        self.play_parts(name, &parts, Major::Four, "").await.map(drop).map_err(told)
     }
 
     /// Describes the operator's state, for the message of a failed test.
@@ -146,10 +167,28 @@ impl Bed {
         major: Major,
         more: &str,
     ) -> Result<PathBuf> {
+        self.play_parts(name, &[text], major, more).await
+    }
+
+    /// Like `play_with`, for several texts in one shell. Each has its own line numbers.
+    pub async fn play_parts(
+        &self,
+        name: &str,
+        parts: &[&str],
+        major: Major,
+        more: &str,
+    ) -> Result<PathBuf> {
         let owner = format!("acme-{name}{more}");
-        let text = text.replace("acme", &owner).replace("shop", &format!("shop-{name}{more}"));
-        let text = text.replace(PRIVATE, self.private.host()).replace(CHAT, &self.chat.origin());
-        let page = Page::read(&text, major)?;
+        let mut page = Page::default();
+        for text in parts {
+            let text = text.replace("acme", &owner).replace("shop", &format!("shop-{name}{more}"));
+            let text =
+                text.replace(PRIVATE, self.private.host()).replace(CHAT, &self.chat.origin());
+            let part = Page::read(&text, major)?;
+            page.steps.extend(part.steps);
+            page.chat.extend(part.chat);
+        }
+
         let folder = self.cluster.run().folder().join(format!("page-{name}{more}"));
         let work = folder.join("work");
         self.furnish(&work, &owner)?;

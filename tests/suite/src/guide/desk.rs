@@ -73,6 +73,10 @@ impl Desk {
                 self.github.create_private_repository(repo)?;
                 Ok(format!("https://github.com/{repo}"))
             }
+            ["repo", "create", repo, "--public", ..] => {
+                self.github.create_repository(repo)?;
+                Ok(format!("https://github.com/{repo}"))
+            }
             _ => bail!("this gh cannot {}", words.join(" ")),
         }
     }

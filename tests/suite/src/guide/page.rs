@@ -9,6 +9,8 @@ const TEXT: [&str; 4] = ["json", "sh", "text", "yaml"];
 /// Why a command may be left out: it needs a cloud, or GitHub itself.
 const REASONS: [&str; 2] = ["cloud", "github"];
 
+const END_OF_COMMENT: &str = "-->";
+
 /// A page, as one Helm runs it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Page {
@@ -17,6 +19,8 @@ pub struct Page {
     pub not_run: Vec<String>,
     /// The lines that must arrive in the chat.
     pub chat: Vec<String>,
+    /// The hidden commands that no sentence of the page names as a precondition.
+    pub unannounced: Vec<String>,
     /// Whether a block belongs to one Helm, so that the page is run with each.
     pub for_each_helm: bool,
 }
@@ -27,21 +31,43 @@ pub enum Step {
     Command { line: usize, command: String, shown: Vec<String> },
     /// A file that the page shows.
     File { name: String, text: String },
+    /// YAML that the reader adds to a file, which keeps all that it has.
+    Addition { name: String, text: String },
 }
 
 /// A fenced code block, or a `<!-- console` comment, which runs but is hidden from readers.
 struct Block<'p> {
     line: usize,
     info: &'p str,
+    /// For a comment, the words with which the page says that its commands have happened.
+    given: Option<&'p str>,
     end: &'static str,
     lines: Vec<&'p str>,
+}
+
+impl Step {
+    pub fn command(&self) -> Option<&str> {
+        match self {
+            Self::Command { command, .. } => Some(command),
+            Self::File { .. } | Self::Addition { .. } => None,
+        }
+    }
 }
 
 impl Page {
     pub fn read(text: &str, major: Major) -> Result<Self> {
         let mut page = Self::default();
         for block in blocks(text)? {
+            let first = page.steps.len();
             page.add(&block, major)?;
+
+            if let Some(words) = block.given {
+                let line = block.line;
+                ensure!(says(text, words), "line {line}: the page does not say {words:?}");
+            } else if block.end == END_OF_COMMENT {
+                let commands = page.steps[first..].iter().filter_map(Step::command);
+                page.unannounced.extend(commands.map(str::to_owned));
+            }
         }
         Ok(page)
     }
@@ -59,11 +85,17 @@ impl Page {
                 Ok(())
             }
             (info, _) if info.starts_with("console not-run=") => self.left_out(block),
-            (info, _) if info.starts_with("yaml file=") => {
-                let name = info.trim_start_matches("yaml file=").to_owned();
+            (info, _) if info.starts_with("yaml file=") || info.starts_with("yaml add=") => {
+                let name = info.split_once('=').unwrap_or_default().1.to_owned();
                 let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
                 ensure!(name.chars().all(plain), "line {line}: {name:?} is no plain name");
-                self.steps.push(Step::File { name, text: block.lines.join("\n") + "\n" });
+
+                let text = block.lines.join("\n") + "\n";
+                self.steps.push(if info.starts_with("yaml add=") {
+                    Step::Addition { name, text }
+                } else {
+                    Step::File { name, text }
+                });
                 Ok(())
             }
             ("text chat", _) => {
@@ -112,6 +144,12 @@ impl Page {
     }
 }
 
+/// Whether the page has these words outside the first lines of its comments.
+fn says(text: &str, words: &str) -> bool {
+    let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("<!--")).collect();
+    lines.join(" ").contains(words)
+}
+
 fn blocks(text: &str) -> Result<Vec<Block<'_>>> {
     let mut blocks = Vec::new();
     let mut open: Option<Block<'_>> = None;
@@ -123,11 +161,15 @@ fn blocks(text: &str) -> Result<Vec<Block<'_>>> {
                 block.lines.push(text);
             }
         } else if let Some(info) = text.strip_prefix("```") {
-            open = Some(Block { line, info, end: "```", lines: Vec::new() });
+            open = Some(Block { line, info, given: None, end: "```", lines: Vec::new() });
         } else if let Some(info) = text.strip_prefix("<!-- ")
             && info.starts_with("console")
         {
-            open = Some(Block { line, info, end: "-->", lines: Vec::new() });
+            let (info, given) = match info.split_once(" given: ") {
+                Some((info, words)) => (info, Some(words)),
+                None => (info, None),
+            };
+            open = Some(Block { line, info, given, end: END_OF_COMMENT, lines: Vec::new() });
         } else {
             ensure!(!text.starts_with("$ "), "line {line}: a command outside a block is not run");
         }

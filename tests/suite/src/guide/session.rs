@@ -9,6 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_testkit::wait::{self, Attempts};
+use serde_json::Value;
 use tokio::process::Command;
 
 use super::{
@@ -46,6 +47,10 @@ impl Session {
                     self.write_file(&mut shell, name, text).await?;
                     continue;
                 }
+                Step::Addition { name, text } => {
+                    self.add_to_file(name, text)?;
+                    continue;
+                }
             };
 
             // Once the page has failed, waiting would only delay the report.
@@ -81,6 +86,15 @@ impl Session {
         Ok(())
     }
 
+    fn add_to_file(&self, name: &str, text: &str) -> Result<()> {
+        let file = self.work.join(name);
+        let present = fs::read_to_string(&file).with_context(|| format!("read {name}"))?;
+
+        let mut values = serde_yaml::from_str(&present)?;
+        merge(&mut values, serde_yaml::from_str(text)?);
+        fs::write(file, serde_yaml::to_string(&values)?).with_context(|| format!("write {name}"))
+    }
+
     async fn start_shell(&self) -> Result<Shell> {
         let home = self.folder.join("home");
         let bin = self.folder.join("bin");
@@ -105,6 +119,22 @@ impl Session {
             .env("GOGC", "1000")
             .envs(self.variables.iter().map(|(name, value)| (name, value)));
         Shell::start(&mut bash, &self.folder).await
+    }
+}
+
+/// Adds values as a careful reader does: a list or a map keeps the entries that it has.
+fn merge(present: &mut Value, added: Value) {
+    match (present, added) {
+        (Value::Object(present), Value::Object(added)) => {
+            for (key, value) in added {
+                merge(present.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(present), Value::Array(mut added)) => {
+            added.retain(|item| !present.contains(item));
+            present.extend(added);
+        }
+        (present, added) => *present = added,
     }
 }
 

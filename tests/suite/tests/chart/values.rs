@@ -44,7 +44,6 @@ async fn an_unknown_value_is_refused_by_its_name(
 #[case("/scope", json!("everything"))]
 #[case("/replicas", json!(3))]
 #[case("/helmGuard", json!(true))]
-#[case("/registry/credentials/for", json!(["shop=*.azurecr.io"]))]
 #[case("/annotationPrefix", json!("belay.dev/"))]
 #[case("/annotationPrefix", json!("Belay.dev"))]
 #[case("/annotationPrefix", json!(""))]
@@ -79,10 +78,6 @@ async fn an_unknown_value_is_refused_by_its_name(
 #[case("/registry/mirrors", json!({ "docker": "mirror.example" }))]
 #[case("/registry/mirrors", json!({ "docker.io": "https://mirror.example" }))]
 #[case("/registry/allow", json!("ghcr.io"))]
-#[case("/registry/allow", json!(["https://ghcr.io"]))]
-#[case("/registry/allow", json!(["ghcr.io/*"]))]
-#[case("/allowHosts", json!(["10.0.0.0/8"]))]
-#[case("/allowHosts", json!(["ftp://a.example:21"]))]
 #[case("/allowImageCheckSkip", json!("true"))]
 #[case("/pollInterval", json!(60))]
 #[case("/pollInterval", json!("1d"))]
@@ -104,6 +99,26 @@ async fn a_wrong_value_is_refused_with_its_place(
     for helm in HELMS {
         let said = refusal(helm, &values).await?;
         ensure!(said.contains(&format!("at '{pointer}")), "{said}");
+    }
+    Ok(())
+}
+
+#[rstest]
+#[case("/registry/credentials/for", json!(["shop=*.azurecr.io"]))]
+#[case("/registry/allow", json!(["https://ghcr.io"]))]
+#[case("/registry/allow", json!(["ghcr.io/*"]))]
+#[case("/allowHosts", json!(["10.0.0.0/8"]))]
+#[case("/allowHosts", json!(["ftp://a.example:21"]))]
+#[case("/writeNamespaces", json!(["shop", "team-*"]))]
+#[case("/registry/pullSecretNamespaces", json!(["Shop"]))]
+#[tokio::test]
+async fn a_wrong_entry_gets_a_sentence(#[case] pointer: &str, #[case] list: Value) -> Result<()> {
+    let wrong = list.as_array().and_then(|list| list.last()).context("no entry")?;
+    let sentence = format!("{} has the entry {wrong}: write ", pointer[1..].replace('/', "."));
+
+    for helm in HELMS {
+        let said = refusal(helm, &at(pointer, list.clone())).await?;
+        ensure!(said.contains(&sentence), "{said}");
     }
     Ok(())
 }

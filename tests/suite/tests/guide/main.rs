@@ -9,5 +9,6 @@ mod order;
 mod pages;
 mod picture;
 mod stories;
+mod way_in;
 
 use belay_suite::guide::{bed, page, session, shown};

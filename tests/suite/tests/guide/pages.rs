@@ -54,15 +54,6 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
     Bed::installed().await?.play(page).await
 }
 
-/// This page installs Belay, so it needs a cluster of its own.
-#[tokio::test]
-async fn the_tutorial_leads_from_an_empty_cluster_to_an_update() -> Result<()> {
-    let private = PrivateCluster::start(Options::default()).await?;
-    let bed = Bed::empty(private.cluster).await?;
-    let text = read_page("tutorial")?.replace("stefanprodan", "acme").replace("podinfo", "web");
-    bed.play_with("tutorial", &text, Major::Four, "").await.map(drop).with_context(|| bed.trouble())
-}
-
 #[tokio::test]
 async fn needs_keda_from_the_installation_to_its_end() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
@@ -107,6 +98,35 @@ fn every_page_with_commands_is_run() -> Result<()> {
             "the index lacks {name}"
         );
     }
+    Ok(())
+}
+
+/// A reader cannot see hidden lines, so a page would fail for them if it needed one of those.
+#[test]
+fn hidden_lines_only_wait_or_play_the_outside_world() -> Result<()> {
+    const HARMLESS: [&str; 11] = [
+        "gh ",
+        "for tag in ",
+        "grep ",
+        "kubectl get ",
+        "kubectl release history",
+        "kubectl release status ",
+        "kubectl wait ",
+        "members ",
+        "members() ",
+        "runs ",
+        "runs() ",
+    ];
+
+    let mut steps = BTreeSet::new();
+    for name in names()? {
+        for major in [Major::Three, Major::Four] {
+            let mut hidden = Page::read(&read_page(&name)?, major)?.unannounced;
+            hidden.retain(|command| !HARMLESS.iter().any(|start| command.starts_with(start)));
+            steps.extend(hidden.iter().map(|command| format!("{name}: {command}")));
+        }
+    }
+    assert_eq!(steps, BTreeSet::new());
     Ok(())
 }
 

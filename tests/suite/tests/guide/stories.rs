@@ -38,6 +38,7 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::developer("developer", Major::Four)]
 #[case::two_clusters("two-clusters", Major::Four)]
 #[case::ways_back("ways-back", Major::Four)]
+#[case::same_name("same-name", Major::Four)]
 #[case::dropped("dropped", Major::Four)]
 #[case::dropped_with_helm_3("dropped", Major::Three)]
 #[tokio::test]
@@ -95,25 +96,6 @@ async fn needs_keda_the_operator_changes_only_the_listed_namespaces() -> Result<
     argo::serve(private.cluster, &["AnalysisRun", "AnalysisTemplate", "ClusterAnalysisTemplate"])
         .await?;
     play(&Bed::empty(private.cluster).await?, "namespaces", Major::Four).await
-}
-
-#[tokio::test]
-async fn needs_keda_the_readmes_commands_do_what_it_promises() -> Result<()> {
-    let readme = fs::read_to_string(top("README.md"))?;
-    let rest_of_block = |start: &'static str| {
-        let rest = &readme[readme.find(start).context(start)?..];
-        rest.split("\n```").next().context(start)
-    };
-    let text = read(&["readme"])?
-        .replace("SETTINGS", rest_of_block("podAnnotations:")?)
-        .replace("INSTALL", &rest_of_block("helm install belay")?.replace('\n', "\n> "))
-        .replace("CONFLICT", rest_of_block("Error: UPGRADE FAILED")?)
-        .replace("CURE", rest_of_block("$ helm upgrade")?);
-
-    let private = PrivateCluster::start(Options::default()).await?;
-    let _keda = Keda::start(private.cluster).await?;
-    let bed = Bed::empty(private.cluster).await?;
-    bed.play_with("readme", &text, Major::Four, "").await.map(drop).with_context(|| bed.trouble())
 }
 
 #[tokio::test]
