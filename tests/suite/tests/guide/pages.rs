@@ -25,11 +25,13 @@ const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
 const INSTALLED: &[&str] = &[
+    "approve",
     "charts",
     "ci",
     "deploy",
     "git",
     "hold",
+    "leave",
     "manifests",
     "pipelines",
     "rollback",
@@ -40,11 +42,13 @@ const INSTALLED: &[&str] = &[
 const NOT_RUN: &str = include_str!("not-run.txt");
 
 #[rstest]
+#[case("approve")]
 #[case("charts")]
 #[case("ci")]
 #[case("deploy")]
 #[case("git")]
 #[case("hold")]
+#[case("leave")]
 #[case("manifests")]
 #[case("pipelines")]
 #[case("rollback")]

@@ -348,4 +348,18 @@ mod tests {
     ) {
         assert_eq!(exit_code(&summary(word, progressing), until), expected);
     }
+
+    #[rstest]
+    #[case("Observed", Some(Until::Ready), Some(Exit::Bad))]
+    #[case("Observed", Some(Until::RolledOut), Some(Exit::Bad))]
+    #[case("Ready", Some(Until::Ready), Some(Exit::Done))]
+    fn outside_the_list_a_watch_does_not_wait_for_a_verdict(
+        #[case] word: &str,
+        #[case] until: Option<Until>,
+        #[case] expected: Option<Exit>,
+    ) {
+        let summary = TargetSummary { is_read_only: true, ..summary(word, None) };
+
+        assert_eq!(exit_code(&summary, until), expected);
+    }
 }

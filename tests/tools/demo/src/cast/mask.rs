@@ -5,8 +5,8 @@ const PORT: &str = "5000";
 
 const LOOPBACK: &str = "127.0.0.1:";
 
-/// Rollback phases that are so short that a watch may miss them.
-const TRANSIENT_PHASES: [&str; 3] = ["Pending", "Queued", "DeploymentTriggered"];
+/// How the lines of `rollback --wait` begin that a watch may miss or repeat.
+const TRANSIENT_STARTS: [&str; 2] = ["waiting", "from"];
 
 /// Name prefixes of the services' pods, Releases and Rollbacks.
 const SERVICES: [&str; 3] = ["web-", "api-", "docs-"];
@@ -41,7 +41,7 @@ fn mask(line: &str) -> Option<String> {
     let line = mask_ports(line).replace("not guarded: helmGuard only warns", "not guarded");
     let mut words: Vec<String> = line.split_whitespace().map(mask_word).collect();
     if words.first().is_some_and(|first| first == "TIME")
-        && words.get(2).is_some_and(|phase| TRANSIENT_PHASES.contains(&phase.as_str()))
+        && words.get(2).is_some_and(|start| TRANSIENT_STARTS.contains(&start.as_str()))
     {
         return None;
     }
@@ -191,8 +191,8 @@ mod tests {
         "– rollout N of N pods updated, N available"
     )]
     #[case::time(
-        "2026-12-01T00:08:07Z shop/web DeploymentSucceeded",
-        "TIME shop/web DeploymentSucceeded"
+        "2026-12-01T00:08:07Z shop/web v1.1.0 is healthy",
+        "TIME shop/web v1.1.0 is healthy"
     )]
     #[case::versions(
         "▸ acme/web publishes v1.2.0+crash-loop.",
@@ -206,8 +206,8 @@ mod tests {
 
     #[test]
     fn phases_that_a_watch_may_miss_are_left_out() {
-        assert_eq!(mask("  2026-12-01T00:08:04Z shop/web Queued from v1.3.0 to v1.1.0"), None);
-        assert_eq!(mask("Queued from v1.3.0").as_deref(), Some("Queued from v1.3.0"));
+        assert_eq!(mask("  2026-12-01T00:08:04Z shop/web from v1.3.0 to v1.1.0"), None);
+        assert_eq!(mask("from v1.3.0").as_deref(), Some("from v1.3.0"));
     }
 
     #[test]
