@@ -38,7 +38,7 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     all_at(Gate::Approval).await?;
     let pipeline = ["status", "web", "--until", "ready", "--for", "1.1.0", "--timeout", "2s"];
     let late = cli(&bed, &pipeline).run().await;
-    ensure!(late.exit == Exit::Timeout && late.stderr.contains("waits at Approval"), "{late:?}");
+    ensure!(late.exit == Exit::Timeout && late.stderr.contains("needs an approval"), "{late:?}");
     let typo = cli(&bed, &["reject", "web", "v1.10"]).run().await;
     has(&typo.stderr, &["v1.10 is not a candidate of web", "Belay sees: v1.1.0"])?;
 

@@ -63,10 +63,9 @@ async fn one_look_shows_what_waits_and_why() -> Result<()> {
     for (gate, word) in waits {
         let row = list.stdout.lines().find(|line| line.starts_with(&format!("{word} ")));
         has(row.unwrap_or_default(), &[&format!(" {word}:v2.0.0 ")])?;
-        has(
-            &shell.run(&format!("status {word}")).await?.stdout,
-            &[&format!("v2.0.0 {gate}: a cause")],
-        )?;
+        let name = if gate == "Approval" { String::new() } else { format!(" {gate}") };
+        let page = shell.run(&format!("status {word}")).await?;
+        has(&page.stdout, &[&format!("v2.0.0{name}: a cause")])?;
     }
     has(&list.stdout, &["hold:v1.9.3"])?;
     has(&list.stderr, &["any-column: v3.0.0 Range"])?;

@@ -80,7 +80,7 @@ async fn a_rollback_is_followed_to_its_end_and_stays() -> Result<()> {
     let words =
         ["rollback", "web", "--yes", "--hold", "--reason", "errors at checkout", "--wait=60s"];
     let said = cli(&bed, &words).user("alice").run().await.ok()?;
-    has(&said, &["Updates stay on hold", " created", "held at 1.0.0", "DeploymentSucceeded"])?;
+    has(&said, &["Updates stay on hold", " created", "held at 1.0.0", "v1.0.0 is healthy"])?;
     ensure!(bed.live("web").await? == bed.image("1.0.0"));
     let all = bed.rollbacks().list(&ListParams::default()).await?;
     let only = all.items.first().context("no Rollback")?;
