@@ -56,11 +56,26 @@ pub fn updated_with(group: &str) -> String {
 /// time.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
-/// Part of the message about failing pods, if a Helm upgrade is the suspect. Only the advice
-/// depends on it.
-pub const HELM_CHANGED_TEMPLATE: &str = "Helm has changed the pod template since";
+/// Begins the last part of a message about failing pods. Only the advice depends on it.
+pub const TEMPLATE_CHANGED: &str = "the pod template has changed since";
+/// The same in the messages of Belay 0.6 and earlier.
+const HELM_CHANGED_TEMPLATE: &str = "Helm has changed the pod template since";
 
-/// Part of the message of a target's `Ready` for as long as an outage lasts.
+/// The part of a message which says that the pod template has changed.
+pub fn template_change(message: &str) -> Option<&str> {
+    let start = message.find(TEMPLATE_CHANGED).or_else(|| message.find(HELM_CHANGED_TEMPLATE))?;
+    message.get(start..)?.split(';').next()
+}
+
+pub(crate) fn without_template_change(message: &str) -> &str {
+    let parts = template_change(message).and_then(|change| message.split_once(change));
+    parts.map_or(message, |(failure, _)| failure.trim_end_matches([';', ':', ' ']))
+}
+
+/// Part of the message of a policy's `RollbackBlocked`, if that ends by itself.
+pub const POLICY_WAITS: &str = "the policy waits until";
+
+/// Describes an outage. Belay 0.6 and earlier have put it into a target's `Ready` during each one.
 pub const UNAVAILABLE: &str = "too few pods have been available for over a minute";
 
 pub fn reports_outage(status: &TargetStatus) -> bool {
@@ -119,6 +134,8 @@ mod tests {
         assert_eq!(updated_with("shop"), "updated with the group shop");
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(HELM_CHANGED_TEMPLATE, "Helm has changed the pod template since");
+        assert_eq!(TEMPLATE_CHANGED, "the pod template has changed since");
+        assert_eq!(POLICY_WAITS, "the policy waits until");
         assert_eq!(UNAVAILABLE, "too few pods have been available for over a minute");
         assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");

@@ -5,14 +5,10 @@
 //! decide otherwise, the chart's image passes, and the decision stays with the operator.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, Release,
-    annotations::AnnotationKey,
-    conditions::{AVAILABLE, find},
-    gates::Verdict as RunVerdict,
-    reasons::ActiveReason,
-    release::ReleaseStatus,
+    AnnotationPrefix, NamedValue as _, Release, annotations::AnnotationKey, conditions::find,
+    gates::Verdict as RunVerdict, reasons::ActiveReason, release::ReleaseStatus,
 };
-use belay_workload::{image::is_writable, order::Order};
+use belay_workload::{image::is_writable, order::Order, release::has_lost_availability};
 
 use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
 
@@ -59,9 +55,8 @@ fn is_newer_version(image: &str, chart_image: &str, order: &Order) -> bool {
 /// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
 fn last_run_worked(status: &ReleaseStatus) -> bool {
     let Some(run) = status.activations.last() else { return false };
-    let is_false =
-        |name| find(&status.conditions, name).is_some_and(|condition| condition.status == "False");
-    if is_false("Healthy") || is_false(AVAILABLE) {
+    let healthy = find(&status.conditions, "Healthy");
+    if healthy.is_some_and(|healthy| healthy.status == "False") || has_lost_availability(status) {
         return false;
     }
 
@@ -80,12 +75,14 @@ mod tests {
     use super::*;
     use crate::{LiveState, Role};
 
-    /// `state` is the verdict of the only run, `Blocked`, or the reason of a run without a verdict.
+    /// `state` is the verdict of the only run, `Blocked`, the reason of a run without a verdict, or
+    /// `Down:` and the message of a healthy version's `Available=False`.
     fn release(image: &str, minute: u8, state: &str) -> Release {
         let time = format!("2026-03-01T10:{minute:02}:00Z");
+        let outage = state.strip_prefix("Down:");
         let verdict = match state {
             "Healthy" | "Failed" => state.into(),
-            "Blocked" => "Healthy".into(),
+            _ if state == "Blocked" || outage.is_some() => "Healthy".into(),
             _ => Value::Null,
         };
         let annotations =
@@ -94,6 +91,10 @@ mod tests {
             "type": "Active", "status": "True", "reason": state, "message": "",
             "lastTransitionTime": time,
         });
+        let available = json!({
+            "type": "Available", "status": if outage.is_some() { "False" } else { "True" },
+            "reason": "Tested", "message": outage.unwrap_or_default(), "lastTransitionTime": time,
+        });
         let release = json!({
             "apiVersion": "belay.dev/v1alpha1", "kind": "Release",
             "metadata": { "name": "till-1", "annotations": annotations },
@@ -101,7 +102,7 @@ mod tests {
             "status": {
                 "images": [{ "container": "app", "asked": image }],
                 "activations": [{ "ordinal": 1, "startTime": time, "verdict": verdict }],
-                "conditions": [active],
+                "conditions": [active, available],
             },
         });
         serde_json::from_value(release).unwrap()
@@ -113,6 +114,8 @@ mod tests {
     #[case::in_its_bake("till:4.2.0", "Applied", true)]
     #[case::an_unjudged_accident("till:4.2.0", "WrittenByOther", false)]
     #[case::failed("till:4.2.0", "Failed", false)]
+    #[case::unavailable("till:4.2.0", "Down: too few pods", false)]
+    #[case::bad_values("till:4.2.0", "Down: during a rollout that Belay did not begin", true)]
     #[case::blocked("till:4.2.0", "Blocked", false)]
     #[case::lower_than_the_chart("till:4.0.0", "Healthy", false)]
     #[case::another_repository("scale:4.2.0", "Healthy", false)]

@@ -4,22 +4,21 @@ use std::str::FromStr;
 
 use belay_api::{
     NamedValue, NextStep, Release,
-    conditions::{AT_FAULT, CONTAINERS_STARTED, find},
+    conditions::{AT_FAULT, CONTAINERS_STARTED},
     reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
-    target::TargetStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
     history::{analysis_failure, condition, excuse, has_failed, last_activation},
-    stored::HELM_CHANGED_TEMPLATE,
+    stored::template_change,
 };
 
-/// This does not advise `helm rollback`, which may also restore a much older image.
-pub(super) const UNDO_VALUES: NextStep = NextStep::Advice(
-    "undo that upgrade: upgrade again with the chart and values with which this version was last \
-     healthy, which may be several revisions back in `helm history`; a rollback would change only \
-     the image",
+/// This advises neither `helm rollback` nor `kubectl rollout undo`, which may also restore an older
+/// image.
+pub const UNDO_CHANGE: NextStep = NextStep::Advice(
+    "if that change came before the failure, undo it where it was made; with Helm, upgrade again \
+     with the chart and values that were last healthy",
 );
 
 /// Why the last run of a Release failed. Returns `None` if it did not.
@@ -72,15 +71,9 @@ pub fn remedy(failed: &Release) -> Option<NextStep> {
     steps.iter().copied().find(|step| !step.is_command())
 }
 
-/// What to do if the message about a failure names a Helm upgrade as the suspect.
-pub fn advice_against_upgrade(message: &str) -> Option<NextStep> {
-    message.contains(HELM_CHANGED_TEMPLATE).then_some(UNDO_VALUES)
-}
-
-/// The condition that describes a target's problem, if it names a Helm upgrade as the suspect.
-pub fn condition_with_suspect(status: &TargetStatus) -> Option<&Condition> {
-    let problem = find(&status.conditions, "Stalled").or_else(|| find(&status.conditions, "Ready"));
-    problem.filter(|problem| problem.message.contains(HELM_CHANGED_TEMPLATE))
+/// What to do if the message about a failure says that the pod template has changed.
+pub fn advice_after_change(message: &str) -> Option<NextStep> {
+    template_change(message).map(|_| UNDO_CHANGE)
 }
 
 /// The next steps for a condition's reason, if the condition is False and its reason is known.

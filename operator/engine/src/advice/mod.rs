@@ -18,8 +18,7 @@ pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
     failure::{
-        advice_against_upgrade, cause_in_reason, condition_with_suspect, failure, failure_sentence,
-        remedy,
+        UNDO_CHANGE, advice_after_change, cause_in_reason, failure, failure_sentence, remedy,
     },
     own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES, reminder_after},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},

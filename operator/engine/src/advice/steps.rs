@@ -13,8 +13,6 @@ use belay_api::{
 
 use super::{
     DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
-    condition_with_suspect,
-    failure::UNDO_VALUES,
     own_chart::{CORRECT_PROXY_PASSWORD, RESTORE_ROLES},
     remedy,
 };
@@ -114,12 +112,6 @@ impl Adviser<'_> {
     /// Removes the steps that would lift a block, and offers a version that exists already in place
     /// of the advice to publish one.
     pub fn make_safe(&self, mut next: Vec<Suggestion>) -> Steps {
-        // No other version helps against bad values.
-        if condition_with_suspect(self.status).is_some() {
-            let steps = [UNDO_VALUES, NextStep::History].map(Suggestion::from);
-            return Steps { next: self.placeholders.show_all(steps), retry: None };
-        }
-
         let was_retry_proposed = next.iter().any(|step| self.lifts_a_block(step));
         next.retain(|step| !self.lifts_a_block(step));
         let mut retry = self.retry(was_retry_proposed);

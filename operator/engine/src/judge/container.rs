@@ -11,6 +11,10 @@ const STOPPED_BY_KUBELET: [i32; 3] = [0, 137, 143];
 /// fault, and not the image.
 const RUNTIME_FAULT_PHRASES: [&str; 3] = ["deadline exceeded", "is reserved", "no space left"];
 
+/// Describes a container that does not crash, although the kubelet treats it as if it did.
+pub(crate) const EXITS_WITH_0: &str =
+    "keeps exiting with code 0, and the kubelet delays its restarts unless it runs for ten minutes";
+
 /// Why a container does not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Problem {
@@ -90,7 +94,8 @@ impl ContainerFacts {
     pub fn restart_details(&self) -> String {
         let mut parts = Vec::new();
         if let Some(exit) = &self.exit {
-            parts.push(exit.describe());
+            let is_clean = self.keeps_exiting_with_0();
+            parts.push(if is_clean { EXITS_WITH_0.to_owned() } else { exit.describe() });
             // The status does not say that a probe has failed, so this is a guess from the exit
             // code. A container that runs out of memory also exits with 137.
             if self.has_liveness_probe
@@ -125,6 +130,10 @@ impl ContainerFacts {
         }
     }
 
+    pub(super) fn keeps_exiting_with_0(&self) -> bool {
+        self.restarts > 1 && self.exit.as_ref().is_some_and(|exit| exit.code == 0)
+    }
+
     /// Whether it is an init container that has exited successfully.
     pub(super) fn has_completed(&self) -> bool {
         self.name.is_init
@@ -143,7 +152,7 @@ impl ContainerFacts {
 }
 
 impl Exit {
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match &self.reason {
             Some(reason) => format!("exit code {} ({reason})", self.code),
             None => format!("exit code {}", self.code),

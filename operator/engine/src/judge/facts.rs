@@ -183,9 +183,12 @@ pub struct PodFacts {
     /// While it is being deleted: when its grace period ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ends: Option<Timestamp>,
-    /// Whether it was evicted, preempted or rejected by a kubelet, or its node is lost.
+    /// Whether it has ended, is being evicted or preempted, or has lost its node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disrupted: bool,
+    /// Why a kubelet has ended or rejected it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<PodEnd>,
     /// Why the scheduler cannot place it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unschedulable: Option<String>,
@@ -196,6 +199,16 @@ pub struct PodFacts {
     /// kubelet names the actual culprit only in an event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,
+}
+
+/// The end of a pod that its controller replaces.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PodEnd {
+    /// Whether its own limit or its init container was the cause, and not its node.
+    pub is_own_fault: bool,
+    /// The kubelet's words.
+    pub message: String,
 }
 
 impl PodFacts {

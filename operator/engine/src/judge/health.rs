@@ -4,7 +4,7 @@
 use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{ContainerFacts, PodFacts, Problem, pods};
+use super::{ContainerFacts, EXITS_WITH_0, PodFacts, Problem, pods};
 use crate::time;
 
 /// The restarts after which a container counts as crashing. One restart is common while a pod
@@ -15,7 +15,7 @@ const IMMEDIATE_RESTART: SignedDuration = SignedDuration::from_secs(5);
 /// The kubelet forgets a container's crashes once it has run for this long.
 const UPTIME_THAT_RESETS_BACK_OFF: SignedDuration = SignedDuration::from_mins(10);
 
-/// The pods of the current template that are in a crash loop.
+/// The pods that are in a crash loop.
 #[derive(Debug, Default)]
 pub(crate) struct CrashLoops {
     /// A description of each.
@@ -29,19 +29,21 @@ pub(crate) struct CrashLoops {
 /// Without a readiness probe, such a pod is Ready after each restart. So once a crash loop is
 /// known, pass `min_uptime`: it then lasts until the container has run for that long, and twice as
 /// long as before its last crash.
-pub(crate) fn find_crash_loops(
-    observed: &[PodFacts],
+pub(crate) fn find_crash_loops<'p>(
+    pods: impl IntoIterator<Item = &'p PodFacts>,
     min_uptime: Option<Duration>,
     now: Timestamp,
 ) -> CrashLoops {
     let mut crash_loops = CrashLoops::default();
-    for pod in pods::new_pods(observed) {
+    for pod in pods {
         let looping = pod
             .containers
             .iter()
             .find(|container| is_looping(container, min_uptime, now, &mut crash_loops.wake));
         if let Some(container) = looping {
-            crash_loops.pods.push(format!("pod {} {} keeps crashing", pod.name, container.name));
+            let what =
+                if container.keeps_exiting_with_0() { EXITS_WITH_0 } else { "keeps crashing" };
+            crash_loops.pods.push(format!("pod {} {} {what}", pod.name, container.name));
         }
     }
     crash_loops

@@ -27,14 +27,15 @@ pub use self::{
     comparison::Comparison,
     container::{Problem, ProblemSummary},
     facts::{
-        Availability, ContainerFacts, Exit, KindFacts, PodFacts, ProgressingFacts, ReplicaFailure,
-        RolloutFacts, StatefulSetFacts,
+        Availability, ContainerFacts, Exit, KindFacts, PodEnd, PodFacts, ProgressingFacts,
+        ReplicaFailure, RolloutFacts, StatefulSetFacts,
     },
     pod_facts::pulled_digest,
     rollout::judge,
     sample::PodSample,
     stuck::stuck_pods,
 };
+pub(crate) use self::{container::EXITS_WITH_0, stuck::unready_old_pods};
 use crate::annotations::ContainerName;
 
 /// The parameters that a rollout is judged by.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
 
-use super::{ContainerFacts, Exit, PodFacts};
+use super::{ContainerFacts, Exit, PodEnd, PodFacts};
 use crate::{
     annotations::ContainerName,
     image::is_digest,
@@ -28,6 +28,8 @@ impl PodFacts {
         let status = pod.status.as_ref();
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
         let reason = status.and_then(|status| status.reason.as_deref());
+        let is_disruption_target = has_status(conditions, "DisruptionTarget", "True");
+        let end = find_end(pod, is_disruption_target);
 
         Self {
             name: metadata.name.clone().unwrap_or_default(),
@@ -42,10 +44,11 @@ impl PodFacts {
             images_hash: pod.spec.as_ref().and_then(images_hash),
             deleting: metadata.deletion_timestamp.is_some(),
             grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
-            disrupted: has_status(conditions, "DisruptionTarget", "True")
+            disrupted: is_disruption_target
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
-                || has_failed_as_replica(pod)
+                || end.is_some()
                 || is_node_unreachable(conditions),
+            end,
             unschedulable: why_unschedulable(conditions),
             containers: containers(pod),
             volumes: pod.spec.as_ref().map(describe_volumes).unwrap_or_default(),
@@ -103,13 +106,25 @@ fn ready_changed(conditions: &[PodCondition]) -> Option<Timestamp> {
     ready.last_transition_time.as_ref().map(|time| time.0)
 }
 
-/// The containers of a Deployment or StatefulSet always restart, so only a kubelet can make such a
-/// pod fail, for example by rejecting it with `OutOfcpu`. A Job's pod also fails by its own fault.
-fn has_failed_as_replica(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+/// The containers of a Deployment or StatefulSet always restart, so only a kubelet can end such a
+/// pod. If they stop cleanly, its phase is `Succeeded`. A Job's pod also ends by itself.
+fn find_end(pod: &Pod, is_disruption_target: bool) -> Option<PodEnd> {
+    let status = pod.status.as_ref()?;
     let mut owners = pod.metadata.owner_references.iter().flatten();
-    phase == Some("Failed")
-        && owners.any(|owner| matches!(&*owner.kind, "ReplicaSet" | "StatefulSet"))
+    let is_replica = owners.any(|owner| matches!(&*owner.kind, "ReplicaSet" | "StatefulSet"));
+    if !is_replica || !matches!(status.phase.as_deref(), Some("Failed" | "Succeeded")) {
+        return None;
+    }
+
+    let exit = containers(pod).into_iter().rev().find_map(|container| container.exit);
+    let reason = status.reason.as_deref();
+    let message = optional_line(status.message.as_ref().or(status.reason.as_ref()), MAX_MESSAGE);
+    let message = message.or(exit.as_ref().map(Exit::describe)).unwrap_or_default();
+
+    // A kubelet under pressure also gives the reason `Evicted` to a pod that it rejects.
+    let has_node_ended_it = is_disruption_target || message.starts_with("Pod was rejected");
+    let has_own_cause = reason.map_or(exit.is_some(), |reason| reason == "Evicted");
+    Some(PodEnd { is_own_fault: has_own_cause && !has_node_ended_it, message })
 }
 
 /// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
@@ -382,6 +397,7 @@ mod tests {
     #[rstest]
     #[case("ReplicaSet", "Failed", true)]
     #[case("StatefulSet", "Failed", true)]
+    #[case("ReplicaSet", "Succeeded", true)]
     #[case("ReplicaSet", "Pending", false)]
     #[case("Job", "Failed", false)]
     fn a_replica_that_a_kubelet_has_rejected_is_disrupted(

@@ -11,13 +11,15 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    ContainerFacts, PodFacts, PodSample, Problem, ReplicaFailure, RolloutFacts, RolloutFailure,
-    RolloutLimits, Trouble, TroubleKind,
+    ContainerFacts, PodEnd, PodFacts, PodSample, Problem, ReplicaFailure, RolloutFacts,
+    RolloutFailure, RolloutLimits, Trouble, TroubleKind,
 };
 use crate::time;
 
 /// The number of restarts that proves a crash loop.
 pub(super) const CRASH_LOOP_RESTARTS: i32 = 3;
+/// The number of pods that proves the same by ending.
+const ENDED_PODS: usize = 3;
 /// The longest quotation from another program's message.
 const MAX_MESSAGE: usize = 500;
 /// The phrases with which registries and container runtimes say that an image does not exist or is
@@ -53,9 +55,43 @@ pub(super) fn find_early_failure(
     });
 
     // Among problems that are due together, prefer one whose message can name an exit code.
-    let (_, soonest) =
-        failures.min_by_key(|(container, early)| (early.due, container.exit.is_none()))?;
-    Some(soonest)
+    let soonest = failures.min_by_key(|(container, early)| (early.due, container.exit.is_none()));
+    find_ending_pods(pods, limits).or(soonest.map(|(_, early)| early))
+}
+
+/// Treats pods that keep ending like a container that keeps restarting.
+pub(super) fn find_ending_pods(pods: &[PodFacts], limits: &RolloutLimits) -> Option<EarlyFailure> {
+    if count_ended(pods, |pod| pod.is_new, limits.applied_at) < ENDED_PODS {
+        return None;
+    }
+
+    let message = format!("its pods keep ending; {}", describe_last_end(pods, limits)?);
+    let failure = RolloutFailure::new(HealthyReason::CrashLoopBackOff, message);
+    Some(EarlyFailure { due: time::after(limits.applied_at, limits.early_failure_after), failure })
+}
+
+/// Counts the chosen pods that a kubelet has ended `since` then, through their own fault.
+pub(crate) fn count_ended(
+    pods: &[PodFacts],
+    is_chosen: impl Fn(&PodFacts) -> bool,
+    since: Timestamp,
+) -> usize {
+    let ended = ended_since(pods, since);
+    ended.filter(|(pod, end)| end.is_own_fault && is_chosen(pod)).count()
+}
+
+/// Quotes the kubelet on the newest pod of this rollout that has ended.
+pub(super) fn describe_last_end(pods: &[PodFacts], limits: &RolloutLimits) -> Option<String> {
+    let ended = ended_since(pods, limits.applied_at).filter(|(pod, _)| pod.is_new);
+    let (pod, end) = ended.max_by_key(|(pod, end)| (end.is_own_fault, pod.created, &pod.name))?;
+    Some(with_details(&format!("pod {} has ended", pod.name), &end.message))
+}
+
+/// A ReplicaSet keeps the pods that have ended, also those from before a rollback reused it.
+fn ended_since(pods: &[PodFacts], since: Timestamp) -> impl Iterator<Item = (&PodFacts, &PodEnd)> {
+    pods.iter()
+        .filter(move |pod| !pod.deleting && pod.ready_changed.unwrap_or(pod.created) >= since)
+        .filter_map(|pod| Some((pod, pod.end.as_ref()?)))
 }
 
 /// The failure that a container's problem causes, if that problem can fail the rollout early.
@@ -99,11 +135,12 @@ fn due_time(pod: &PodFacts, container: &ContainerFacts, limits: &RolloutLimits) 
 /// at this moment. Unlike `is_in_crash_loop`, this does not fail the rollout. It serves to report
 /// the crashes, and to compare the new pods with the old ones.
 pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Option<EarlyFailure> {
-    let (pod, container) = new_containers(pods).find(|(pod, container)| {
+    let looping = new_containers(pods).find(|(pod, container)| {
         container.problem() == Some(Problem::Crash)
             && container.restarts >= CRASH_LOOP_RESTARTS
             && pod.created >= limits.pods_since
-    })?;
+    });
+    let Some((pod, container)) = looping else { return find_ending_pods(pods, limits) };
     let failure =
         RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe_problem(pod, container)?);
     Some(EarlyFailure { due: due_time(pod, container, limits), failure })
@@ -120,7 +157,7 @@ fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, limits: &Rollout
 }
 
 /// Whether a container of the pod cannot start, or crashes again and again.
-pub(super) fn is_broken(pod: &PodFacts) -> bool {
+pub(crate) fn is_broken(pod: &PodFacts) -> bool {
     pod.containers.iter().any(|container| match container.problem() {
         Some(Problem::Crash) => container.restarts >= CRASH_LOOP_RESTARTS,
         Some(_) => true,
@@ -143,7 +180,7 @@ fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
 }
 
 /// Finds the most informative of the problems that may be temporary.
-pub(super) fn find_trouble(facts: &RolloutFacts) -> Option<Trouble> {
+pub(crate) fn find_trouble(facts: &RolloutFacts) -> Option<Trouble> {
     if let Some(trouble) = facts.replica_failure.as_ref().and_then(creation_trouble) {
         return Some(trouble);
     }
@@ -279,6 +316,7 @@ pub(super) fn only_few_fail(pods: &[PodFacts], succeeded: Timestamp, max_unavail
     let started =
         new_pods(pods).filter(|pod| pod.ready || existed_before(pod, succeeded) || is_broken(pod));
     PodSample::from_pods(started, |pod| pod.is_failing(succeeded))
+        .with_ended(count_ended(pods, |pod| pod.is_new, succeeded))
         .is_small_minority(max_unavailable)
 }
 
@@ -292,11 +330,6 @@ fn existed_before(pod: &PodFacts, succeeded: Timestamp) -> bool {
 fn with_earlier_settings(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
     let images = new_pods(pods).find_map(|pod| pod.images_hash);
     pods.iter().filter(move |pod| !pod.is_new && images.is_some() && pod.images_hash == images)
-}
-
-/// Whether somebody has changed the pod template, but not its images.
-pub(crate) fn has_other_template(pods: &[PodFacts]) -> bool {
-    with_earlier_settings(pods).next().is_some()
 }
 
 /// Whether the release's pods from before a change of the pod template still serve.

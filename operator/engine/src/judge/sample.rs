@@ -44,6 +44,13 @@ impl PodSample {
         sample
     }
 
+    /// Adds pods that have ended through their own fault. Each has a replacement in the sample, or
+    /// soon will, and that counts as failing in its place.
+    pub(crate) fn with_ended(self, ended: usize) -> Self {
+        let pods = self.pods.max(ended.min(1));
+        Self { pods, failed: self.failed.saturating_add(ended).min(pods), ..self }
+    }
+
     /// Whether most pods serve, and the others are at most a quarter or as many as the workload's
     /// strategy allows to be unavailable.
     pub(crate) fn is_small_minority(&self, max_unavailable: i32) -> bool {

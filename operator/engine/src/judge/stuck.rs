@@ -24,12 +24,8 @@ pub fn stuck_pods<'f>(
 ) -> Vec<&'f PodFacts> {
     let observed = facts.pods.as_deref().unwrap_or_default();
     let has_begun = observed.iter().any(|pod| pod.is_new && pod.created >= limits.applied_at);
-    let mut stuck: Vec<_> = unready_old_pods(facts, limits, now)
-        .filter(|pod| limits.is_rollback || (!has_begun && pods::is_broken(pod)))
-        .collect();
-
-    // The names differ only in their ordinals, so a longer name has a higher one.
-    stuck.sort_by_key(|pod| Reverse((pod.name.len(), &pod.name)));
+    let mut stuck = unready_old_pods(facts, limits, now);
+    stuck.retain(|pod| limits.is_rollback || (!has_begun && pods::is_broken(pod)));
     stuck
 }
 
@@ -65,18 +61,24 @@ pub(super) fn parallel_stuck_time(
     ))
 }
 
-/// The unready pods of an earlier template that the StatefulSet's controller is waiting for.
-pub(super) fn unready_old_pods<'f>(
+/// The unready pods of an earlier template that the StatefulSet's controller is waiting for,
+/// highest ordinal first.
+pub(crate) fn unready_old_pods<'f>(
     facts: &'f RolloutFacts,
     limits: &RolloutLimits,
     now: Timestamp,
-) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
+) -> Vec<&'f PodFacts> {
     let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);
     let is_overdue = parallel_stuck_time(facts, limits).is_some_and(|time| now >= time);
     // Until the controller has seen the new template, it would recreate a deleted pod from the old
     // template.
     let is_waiting = (is_ordered || is_overdue) && facts.is_observed() && !facts.paused;
 
-    let observed = if is_waiting { facts.pods.as_deref().unwrap_or_default() } else { &[] };
-    observed.iter().filter(|pod| !pod.is_new && !pod.ready && !pod.deleting && !pod.disrupted)
+    let old = facts.pods.iter().flatten().filter(|pod| is_waiting && !pod.is_new);
+    let mut unready: Vec<_> =
+        old.filter(|pod| !pod.ready && !pod.deleting && !pod.disrupted).collect();
+
+    // The names differ only in their ordinals, so a longer name has a higher one.
+    unready.sort_by_key(|pod| Reverse((pod.name.len(), &pod.name)));
+    unready
 }

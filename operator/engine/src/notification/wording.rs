@@ -9,7 +9,7 @@ use belay_api::{Duration, NamedValue as _, target::Gate};
 use jiff::Timestamp;
 
 use super::{Event, EventKind, Outlook, chat::Turn};
-use crate::{advice::reminder_after, commits, text};
+use crate::{advice::reminder_after, commits, judge::EXITS_WITH_0, text};
 
 /// The longest value that is shown. It is longer than any command that an event suggests.
 const MAX_FIELD: usize = 1_000;
@@ -165,6 +165,9 @@ fn describe_event(event: &Event) -> String {
 
     match event.kind {
         EventKind::Failed => format!("failed to update{from_to}"),
+        EventKind::Crashing if event.cause.iter().any(|cause| cause.contains(EXITS_WITH_0)) => {
+            format!("keeps exiting in its update{from_to}")
+        }
         EventKind::Crashing => format!("keeps crashing in its update{from_to}"),
         EventKind::Blocked => format!("is blocked from updating{}", phrase(" to", to)),
         EventKind::Withdrawn => format!("runs a withdrawn version{}", phrase(":", from)),

@@ -1,13 +1,12 @@
-//! Names a Helm upgrade as the suspect if a version that has worked fails with its pod template.
+//! Knows whether the pod template has changed since it last served for a bake.
 //!
-//! A rollback changes only the image. After bad values every version fails, and each further
-//! rollback would only block a good one. So Belay remembers the pod template with which each
-//! version was last healthy. The suspect is the last upgrade that changed the template before the
-//! pods began to fail.
+//! If a version fails that has worked, the cause may be its image, its values or a database. Belay
+//! cannot know which, so it only states that the template has changed. A rollback would change
+//! only the image and block the version, so a policy first leaves people an hour to undo the
+//! change.
 
-use belay_api::{Release, Signature, annotations::AnnotationKey, gates::Verdict, limits};
-use belay_workload::UpgradeMark;
-use jiff::Timestamp;
+use belay_api::{Release, Signature, annotations::AnnotationKey, conditions::AVAILABLE, limits};
+use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Step,
@@ -18,147 +17,156 @@ use super::{
 };
 use crate::{
     healthy_template::HealthyTemplate,
-    history::{activations, is_proven, tag, verdict},
+    history::{condition, is_healthy, is_proven, is_unavailable, open_activation, tag},
     judge::RolloutState,
-    stored::HELM_CHANGED_TEMPLATE,
+    stored::{TEMPLATE_CHANGED, without_template_change},
     time,
 };
 
-/// How much of a failure's message stays before the suspect, so that a notification has both.
+/// How much of a failure's message stays before the change, so that a notification has both.
 const MAX_FAILURE: usize = 300;
+/// This outlasts Helm's usual timeouts, so that a policy does not race `--atomic`.
+const POLICY_WAIT: SignedDuration = SignedDuration::from_hours(1);
 
-/// The workload's pod template as it is now.
-pub(super) fn current(target: &Target<'_>) -> Option<HealthyTemplate> {
+fn present_hash(target: &Target<'_>) -> Option<String> {
     let workload = target.workload;
     let containers = workload.containers.iter().map(|container| &container.live);
     let other_images = containers
         .filter(|container| !target.settings.containers.contains(&container.name))
         .map(|container| (container.name.name.as_str(), container.image.as_str()));
-    let hash = Signature::of(workload.template_hash.as_ref()?, other_images);
-
-    // If a client-side apply only removes a field, Helm's time in `managedFields` stays the same.
-    // The post-renderer's mark still shows that upgrade.
-    let helm_upgrade = workload.helm_wrote.max(target.upgrade_mark().map(UpgradeMark::time));
-    Some(HealthyTemplate {
-        hash: hash.as_str().to_owned(),
-        helm_upgrade,
-        ..HealthyTemplate::default()
-    })
+    Some(Signature::of(workload.template_hash.as_ref()?, other_images).as_str().to_owned())
 }
 
-/// The stored template of a Release, with any change that has not been stored yet.
-fn load(target: &Target<'_>, release: &Release) -> Option<HealthyTemplate> {
-    let mut stored = HealthyTemplate::from_release(release, &target.operator.prefix)?;
-    let HealthyTemplate { hash, helm_upgrade, .. } = current(target)?;
-    let changed_to = (hash != stored.hash).then_some(hash);
-    if changed_to == stored.changed_to {
-        return Some(stored);
+/// Returns `None` if the annotation is missing or damaged.
+fn stored(target: &Target<'_>, release: &Release) -> Option<HealthyTemplate> {
+    serde_json::from_str(target.history.annotation(release, AnnotationKey::HealthyTemplate)?).ok()
+}
+
+/// The annotation of the active Release, with all that has not been stored yet.
+fn load(target: &Target<'_>) -> Option<HealthyTemplate> {
+    let active = target.active?;
+    let ordinal = open_activation(active)?.ordinal;
+    let present = present_hash(target)?;
+
+    let begin_with = |hash| HealthyTemplate { hash, ordinal, ..HealthyTemplate::default() };
+    let mut template = match stored(target, active) {
+        Some(stored) if stored.ordinal == ordinal => stored,
+        // An earlier Belay has seen no change, although its hash may be another one.
+        Some(stored) if is_healthy(active) && stored.changed_to.is_none() => {
+            begin_with(present.clone())
+        }
+        Some(stored) if is_proven(active) && !has_served(target, &present) => {
+            begin_with(stored.hash)
+        }
+        _ => begin_with(present.clone()),
+    };
+
+    if *template.changed_to.as_ref().unwrap_or(&template.hash) != present {
+        template.changed_to = Some(present);
+        template.serving_since = None;
+        template.served = None;
     }
-
-    let is_by_helm = helm_upgrade > stored.helm_upgrade.max(last_healthy_start(release));
-    let was_unavailable =
-        target.workload.rollout.availability.is_some_and(|availability| {
-            !availability.available && availability.since < helm_upgrade
-        });
-    if is_by_helm && changed_to.is_some() && !stored.is_failing && !was_unavailable {
-        stored.suspect = helm_upgrade;
-        stored.is_failing = true;
+    if template.changed_to.is_some() && is_unavailable(active) {
+        template.outage_since.get_or_insert(condition(active, AVAILABLE)?.last_transition_time.0);
     }
-    Some(HealthyTemplate { helm_upgrade, changed_to, ..stored })
+    Some(template)
 }
 
-/// When the last run began in which the Release became healthy.
-fn last_healthy_start(release: &Release) -> Option<Timestamp> {
-    let run = activations(release).iter().rfind(|run| verdict(run) == Some(Verdict::Healthy))?;
-    Some(run.start_time.0)
+/// Whether any version was last healthy with this template.
+fn has_served(target: &Target<'_>, hash: &str) -> bool {
+    let worked = target.releases().filter(|release| is_proven(release) || is_healthy(release));
+    worked.filter_map(|release| stored(target, release)).any(|template| template.hash == hash)
 }
 
-/// Keeps the annotation of the active Release up to date. The current template becomes the healthy
-/// one when its pods have served for a bake's time.
+/// Keeps the annotation of the active Release up to date.
 pub(super) fn save(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let active = target.active.filter(|_| rollout.state == Some(RolloutState::Healthy))?;
-    let current = current(target)?;
-    let stored = HealthyTemplate::from_release(active, &target.operator.prefix);
-    let is_failing = matches!(rollout.pod_health, PodHealth::Failing(_));
-    if !is_failing && stored.as_ref() == Some(&current) {
+    let active = target.active.filter(|_| rollout.state.is_some())?;
+    let mut template = load(target)?;
+    if template.changed_to.is_some() && target.workload.rollout.is_observed() {
+        template = bake(target, rollout, template, findings);
+    }
+    findings.wake_if_set(policy_waits_until(target));
+
+    if stored(target, active).as_ref() == Some(&template) {
         return None;
     }
-
-    let is_serving = matches!(rollout.pod_health, PodHealth::Serving)
-        && target.has_pods()
-        && target.workload.rollout.is_settled();
-    let template = if is_serving && has_baked(target, &current, findings) {
-        current
-    } else {
-        let mut template = load(target, active)?;
-        if is_serving || is_failing {
-            template.is_failing = is_failing;
-        }
-        template
-    };
-
-    if stored.as_ref() == Some(&template) {
-        return None;
-    }
-    Some(annotate_release(active, AnnotationKey::HealthyTemplate, template.to_annotation()))
+    let value = serde_json::to_string(&template).ok()?;
+    Some(annotate_release(active, AnnotationKey::HealthyTemplate, value))
 }
 
-/// Without a readiness probe, even pods that crash complete their rollout and are available for a
-/// moment. A workload without replicas may get its first pod long after the upgrade.
-fn has_baked(target: &Target<'_>, template: &HealthyTemplate, findings: &mut Findings) -> bool {
+/// Counts how long a changed template has served. After a bake's time, it is the healthy one.
+fn bake(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    template: HealthyTemplate,
+    findings: &mut Findings,
+) -> HealthyTemplate {
+    let earlier = time::signed(template.served.unwrap_or_default());
+    if !target.has_pods() {
+        let Some(since) = template.serving_since else { return template };
+        let served = time::unsigned(time::between(since, target.now).saturating_add(earlier));
+        return HealthyTemplate { serving_since: None, served: Some(served), ..template };
+    }
+
     let facts = &target.workload.rollout;
-    let rolled_out = facts.progressing.as_ref().and_then(|progressing| progressing.last_update);
-    let available = facts.availability.and_then(|availability| availability.since);
-    let Some(since) = rolled_out.max(available).max(template.helm_upgrade) else { return true };
-    findings.is_due_or_wake(time::after(since, target.settings.bake), target.now)
-}
-
-/// If the suspect has been undone, the time until which the pods may take to come back.
-pub(super) fn recovering_until(target: &Target<'_>, active: &Release) -> Option<Timestamp> {
-    let template = load(target, active)?;
-    let is_undone = template.suspect.is_some() && template.changed_to.is_none();
-    if !is_undone || target.failing_pod().is_some() {
-        return None;
+    let is_up = matches!(rollout.state, Some(RolloutState::Healthy | RolloutState::Baking { .. }))
+        && matches!(rollout.pod_health, PodHealth::Serving)
+        && facts.available > 0
+        && !facts.is_unfinished();
+    if !is_up {
+        // The pods that start after zero replicas have interrupted nothing.
+        let is_starting = template.serving_since.is_none() && target.failing_pod().is_none();
+        let served = template.served.filter(|_| is_starting);
+        return HealthyTemplate { serving_since: None, served, ..template };
+    }
+    if !facts.is_settled() {
+        return template;
     }
 
-    let until = time::after(template.helm_upgrade?, target.settings.deadline);
+    let since = template.serving_since.unwrap_or(target.now);
+    let remaining = time::signed(target.settings.bake).saturating_sub(earlier);
+    if !findings.is_due_or_wake(time::after_signed(since, remaining), target.now) {
+        return HealthyTemplate { serving_since: Some(since), ..template };
+    }
+    let hash = template.changed_to.unwrap_or(template.hash);
+    HealthyTemplate { hash, ordinal: template.ordinal, ..HealthyTemplate::default() }
+}
+
+/// The end of the outage's first hour, if that is ahead and the template has changed.
+pub(super) fn policy_waits_until(target: &Target<'_>) -> Option<Timestamp> {
+    let until = time::after_signed(load(target)?.outage_since?, POLICY_WAIT);
     (target.now < until).then_some(until)
 }
 
-/// Describes the suspect, if Helm has changed the pod template since `release` was last healthy.
-pub(super) fn suspect(target: &Target<'_>, release: &Release) -> Option<String> {
-    let if_changed = |release| load(target, release).filter(|stored| stored.changed_to.is_some());
-    let own = if_changed(release).filter(|_| is_proven(release))?;
-
-    // Belay follows the upgrades only on the Release that runs, so after a rollback the one that
-    // was healthy last knows more.
-    let last_healthy = target.releases().max_by_key(|release| last_healthy_start(release));
-    let upgrade = last_healthy.and_then(if_changed).unwrap_or(own).suspect?;
-
-    let version = tag(release);
-    Some(format!(
-        "{HELM_CHANGED_TEMPLATE} {version} was last healthy, so its upgrade of {} is the suspect",
-        upgrade.strftime("%Y-%m-%d %H:%M:%S UTC")
-    ))
+/// Whether the template is the last healthy one again, and has not served for a bake since.
+pub(super) fn is_undone(target: &Target<'_>) -> bool {
+    load(target).is_some_and(|template| template.changed_to == Some(template.hash))
 }
 
-/// Adds the suspect to a message about the failing pods of `release`, if there is one.
-pub(super) fn add_suspect(target: &Target<'_>, release: &Release, message: &mut String) {
-    if let Some(suspect) = suspect(target, release) {
-        *message = format!("{}; {suspect}", limits::clip(message, MAX_FAILURE));
+/// Says that the template differs from the last healthy one, if it does.
+pub(super) fn describe_change(target: &Target<'_>) -> Option<String> {
+    if load(target)?.hash == present_hash(target)? {
+        return None;
+    }
+
+    let active = target.active?;
+    let event = if is_proven(active) { "was last healthy" } else { "began to roll out" };
+    Some(format!("{TEMPLATE_CHANGED} {} {event}", tag(active)))
+}
+
+/// A message about failing pods, followed by the change of the template if there is one.
+pub(super) fn with_change(target: &Target<'_>, failure: &str) -> String {
+    match describe_change(target) {
+        Some(change) => format!("{}; {change}", limits::clip(failure, MAX_FAILURE)),
+        None => failure.to_owned(),
     }
 }
 
-/// A stored message about a failed rollback, without its suspect if that upgrade has been undone.
-/// If the pods still fail then, the cause lies elsewhere.
-pub(super) fn without_cleared_suspect<'m>(target: &Target<'_>, message: &'m str) -> &'m str {
-    let is_cleared = target.active.is_none_or(|active| suspect(target, active).is_none());
-    match message.split_once(HELM_CHANGED_TEMPLATE) {
-        Some((failure, _)) if is_cleared => failure.trim_end_matches([';', ':', ' ']),
-        _ => message,
-    }
+/// A stored message about a failure, without its change of the template if that is over.
+pub(super) fn without_undone_change<'m>(target: &Target<'_>, message: &'m str) -> &'m str {
+    if describe_change(target).is_some() { message } else { without_template_change(message) }
 }

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, findings::Findings, healthy_template, target_view::Target};
+use super::{Step, findings::Findings, target_view::Target};
 use crate::{
     deploy::Chosen,
     digests::Digests,
@@ -103,10 +103,6 @@ fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, Strin
     // The annotation `held` holds the copy of the workload's settings.
     if let Some(copy) = target.saved_settings.first_copy() {
         annotations.insert(prefix.key(AnnotationKey::Held), copy);
-    }
-    // This counts only once the Release is healthy, and is corrected then if it has changed.
-    if let Some(template) = healthy_template::current(target) {
-        annotations.insert(prefix.key(AnnotationKey::HealthyTemplate), template.to_annotation());
     }
 
     // A member that joins a group must follow the same kind of tags as the others.

@@ -17,11 +17,13 @@ use super::{
     findings::{Findings, Stall},
     pause, report,
     rollout::Rollout,
+    stateful_set,
     target_view::Target,
 };
 use crate::{
     advice::in_namespace,
     history::{has_started, is_healthy, is_system, is_written_by_other, open_activation, tag},
+    judge::KindFacts,
     message::Message,
     observed::PauseKind,
 };
@@ -31,7 +33,7 @@ pub(super) fn plan(target: &Target<'_>, why: &str) -> Plan {
     let mut findings = Findings::default();
     decide::preview(target, &mut findings);
     findings.note(Note::NamespaceNotListed, Message { advice: how_to_leave(target), ..why.into() });
-    if let Some(message) = describe_leftovers(target, why) {
+    if let Some(message) = describe_leftovers(target, why, &mut findings) {
         findings.stall(Stall::LeftUnfinished, message);
     }
 
@@ -70,11 +72,24 @@ fn how_to_leave(target: &Target<'_>) -> Option<String> {
 }
 
 /// Describes all that is left, with the command for the first of it.
-fn describe_leftovers(target: &Target<'_>, why: &str) -> Option<Message> {
-    let leftovers: Vec<_> = left_pause(target).into_iter().chain(left_rollout(target)).collect();
+fn describe_leftovers(target: &Target<'_>, why: &str, findings: &mut Findings) -> Option<Message> {
+    let stuck = left_stuck_pods(target, findings);
+    let rollout = left_rollout(target).filter(|_| stuck.is_none());
+    let leftovers: Vec<_> = [stuck, left_pause(target), rollout].into_iter().flatten().collect();
     let command = leftovers.first()?.command.clone();
     let causes: Vec<_> = leftovers.into_iter().map(|leftover| leftover.cause).collect();
     Some(Message { cause: format!("{}; {why}", causes.join("; ")), advice: None, command })
+}
+
+fn left_stuck_pods(target: &Target<'_>, findings: &mut Findings) -> Option<Message> {
+    let facts = &target.workload.rollout;
+    let is_stateful_set = matches!(facts.kind, KindFacts::StatefulSet(_));
+    if !is_stateful_set || !facts.is_unfinished() || !target.has_history() {
+        return None;
+    }
+
+    findings.watch_pods();
+    stateful_set::describe_stuck_pods(target, findings)
 }
 
 fn left_pause(target: &Target<'_>) -> Option<Message> {

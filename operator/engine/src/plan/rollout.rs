@@ -10,8 +10,6 @@ pub(super) struct Rollout {
     /// Whether the bake waits until KEDA has resumed.
     pub(super) awaits_autoscaling: bool,
     pub(super) pod_health: PodHealth,
-    /// Whether too few pods serve after the bake, counting those of all templates.
-    pub(super) has_outage: bool,
 }
 
 /// How the pods are doing after the bake.

@@ -17,7 +17,8 @@ use crate::{
     annotations::ContainerName,
     digests::Digests,
     history::{
-        has_failed, is_proven, is_unavailable, is_written_by_other, open_activation, was_crashing,
+        has_failed, has_lost_availability, is_proven, is_written_by_other, open_activation,
+        was_crashing,
     },
 };
 
@@ -84,7 +85,8 @@ fn record_digests(
 /// because that is what an outage looks like. In a failed rollout, a pod that cannot pull its image
 /// counts too.
 fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
-    let is_failing = is_unavailable(active) || (has_failed(active) && is_proven(active));
+    let is_lost = active.status.as_ref().is_some_and(has_lost_availability);
+    let is_failing = is_lost || (has_failed(active) && is_proven(active));
     if was_crashing(active) {
         if is_failing {
             return None;
@@ -97,7 +99,7 @@ fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
         return None;
     }
 
-    let message = if is_unavailable(active) {
+    let message = if is_lost {
         // The pods have failed after the bake, and the target's note says whether they crash.
         target.stored_conditions.note(Note::CrashLoop)?.message.to_owned()
     } else {

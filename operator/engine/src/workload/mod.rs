@@ -9,7 +9,7 @@ pub use belay_workload::{
     listed_containers, may_be_followed,
 };
 
-pub use self::object::{WorkloadObject, WorkloadStatus};
+pub use self::object::{RESTARTED_AT, WorkloadObject, WorkloadStatus};
 
 /// The label that ties a pod to a revision of its StatefulSet.
 pub const REVISION_LABEL: &str = "controller-revision-hash";

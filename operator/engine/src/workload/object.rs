@@ -8,6 +8,9 @@ use k8s_openapi::{
 use serde::Deserialize;
 use serde_json::Value;
 
+/// The annotation with which `kubectl rollout restart` replaces the pods.
+pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+
 /// A workload as the API server sent it.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(try_from = "RawWorkload")]
@@ -17,7 +20,7 @@ pub struct WorkloadObject {
     pub metadata: ObjectMeta,
     pub spec: Spec,
     pub status: WorkloadStatus,
-    /// A hash of the whole pod template, apart from its images. A CronJob has none.
+    /// A hash of the whole pod template, apart from its images and restarts. A CronJob has none.
     pub template_hash: Option<String>,
 }
 
@@ -48,6 +51,14 @@ fn hash_template(mut spec: Value) -> Option<String> {
         for container in containers.into_iter().flatten().filter_map(Value::as_object_mut) {
             container.remove("image");
         }
+    }
+
+    if let Some(metadata) = template.get_mut("metadata").and_then(Value::as_object_mut)
+        && let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut)
+        && annotations.remove(RESTARTED_AT).is_some()
+        && annotations.is_empty()
+    {
+        metadata.remove("annotations");
     }
 
     template.sort_all_objects();
@@ -90,7 +101,8 @@ mod tests {
 
     use super::*;
 
-    const SPEC: &str = r#"{"replicas":1,"template":{"spec":{"initContainers":[{"name":"a","image":"a:1"}],
+    const SPEC: &str = r#"{"replicas":1,"template":{"metadata":{"labels":{}},
+        "spec":{"initContainers":[{"name":"a","image":"a:1"}],
         "containers":[{"name":"b","image":"b:1","env":[{"name":"MODE","value":"x"}]}]}}}"#;
 
     fn hash(spec: &str) -> String {
@@ -103,6 +115,12 @@ mod tests {
     #[case::images(":1\"", ":2\"", false)]
     #[case::replicas(r#""replicas":1"#, r#""replicas":2"#, false)]
     #[case::order_of_keys(r#""name":"MODE","value":"x""#, r#""value":"x","name":"MODE""#, false)]
+    #[case::restart(
+        r#""labels""#,
+        r#""annotations":{"kubectl.kubernetes.io/restartedAt":"x"},"labels""#,
+        false
+    )]
+    #[case::annotation(r#""labels""#, r#""annotations":{"checksum":"x"},"labels""#, true)]
     #[case::a_field_that_belay_skips(r#""value":"x""#, r#""value":"y""#, true)]
     fn the_hash_covers_the_pod_template_without_its_images(
         #[case] old: &str,

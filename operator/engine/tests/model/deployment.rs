@@ -178,7 +178,7 @@ impl Deployment {
             undo: None,
             applied: AppliedContainers { owned, edited, ..AppliedContainers::default() },
             helm_wrote: None,
-            template_hash: None,
+            template_hash: (self.kind != WorkloadKind::CronJob).then(|| self.env.to_string()),
             rollout: RolloutFacts {
                 max_unavailable: self.max_unavailable(),
                 recreates: self.rollouts.strategy == Some(Strategy::Recreate),

@@ -31,6 +31,7 @@ mod namespace;
 mod odd_tags;
 mod operator;
 mod pauses;
+mod policy;
 mod promises;
 mod random;
 mod restore;
@@ -84,6 +85,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "Stalled ManagedByGitOps",
     "Stalled RollbackFailed",
     "Stalled Withdrawn",
+    "a policy acts after its wait",
     "block BlockedTemporarily",
     "accident Accepted",
     "accident Forgotten",

@@ -408,6 +408,7 @@ impl Sequence {
 
         self.reach(feature, index);
         match feature {
+            Feature::Outage if seconds == 1_500 => self.shop.fight_outage(index, outage),
             Feature::Outage => self.shop.have_outage(outage, seconds),
             Feature::WrongSetting => self.shop.mistype(index, seconds),
             _ => {

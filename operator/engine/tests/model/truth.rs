@@ -24,6 +24,7 @@ use belay_engine::{
 use crate::{
     kubelet::{Pod, WRONG_SETTING},
     namespace::Namespace,
+    policy::Outages,
     promises::number,
     rules::{block, last, verdict},
     world::{World, at, image, number_of},
@@ -49,11 +50,13 @@ pub(crate) struct Truth {
     mistyped: Option<String>,
     /// Whether the operator has seen a pod in a crash loop that still goes on.
     has_seen_crash_loop: bool,
+    pub(crate) outages: Outages,
 }
 
 impl World {
     /// Records and checks what the operator sees and writes.
     pub(crate) fn check_truth(&mut self, plan: &Plan) -> Result<(), String> {
+        self.check_policy(plan)?;
         match &plan.step {
             Some(Step::ReleaseStatus { name, status, .. }) => self.note_verdict(name, status),
             Some(Step::RollbackStatus { name, status, .. }) => {

@@ -158,16 +158,6 @@ fn a_later_healthy_release_rearms_the_policy() {
     }
 }
 
-#[test]
-fn the_image_is_not_blamed_for_another_tools_rollout() {
-    let mut case = baked();
-    case.add_policy(&on_unavailable());
-    case.hang();
-    case.set_available(false);
-    case.work(120);
-    assert_eq!((case.live(), case.ready()), (image("1.1.0"), "False/Failed".to_owned()));
-}
-
 /// Both pods were created 45 seconds before the end of the bake. The times count from that end.
 #[rstest]
 #[case::without_a_node(None, None, false, true)]
@@ -220,6 +210,23 @@ fn an_outage_and_its_end_are_each_announced_once(#[case] begin: fn(&mut Case)) {
 
     case.set_available(true);
     assert_eq!(brief(&news(&mut case, HOUR)), ["Available v1.0.0 v1.1.0"]);
+}
+
+#[test]
+fn a_worker_that_exits_with_0_is_not_said_to_crash() {
+    let mut case = baked();
+    let exit = json!({ "code": 0 });
+    case.start_pod(
+        &json!([{ "name": "app", "waiting": "CrashLoopBackOff", "restarts": 3, "exit": exit }]),
+    );
+    case.work(5);
+
+    let expected = "v1.1.0 was healthy, but pod web-1 app keeps exiting with code 0, and the kubelet \
+                    delays its restarts unless it runs for ten minutes";
+    assert_eq!(
+        (case.ready(), case.message("Ready")),
+        ("False/Failed".to_owned(), expected.to_owned())
+    );
 }
 
 #[test]

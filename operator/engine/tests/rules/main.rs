@@ -17,6 +17,7 @@ mod baseline;
 mod case;
 mod cull;
 mod drivers;
+mod ended_pods;
 #[path = "../common/events.rs"]
 mod events;
 mod failure_log;
@@ -52,6 +53,7 @@ mod selection;
 mod sightings;
 mod source;
 mod stored;
+mod stuck_pods;
 mod undo;
 mod unfollowed;
 mod versions;

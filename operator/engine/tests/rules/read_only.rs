@@ -13,6 +13,7 @@ use crate::{
     case::{Case, DAY, Fate, HOUR, image},
     drivers::asked,
     pause::rolling,
+    stuck_pods::make_stateful_set,
 };
 
 const ADVICE: &str = "add shop to writeNamespaces";
@@ -80,6 +81,20 @@ fn the_status_names_a_command_for_a_pause_and_a_rollout_that_are_left() {
     case.complete();
     case.settle(0);
     assert_eq!(case.stalled(), None);
+}
+
+#[test]
+fn a_stuck_pod_that_is_left_is_named_but_not_deleted() {
+    let mut case = rolling();
+    case.settings.delete_stuck_pods = true;
+    list(&mut case, "billing");
+    make_stateful_set(&mut case, "SSc");
+
+    let steps = case.settle(HOUR);
+    assert!(steps.is_empty(), "{steps:?}");
+    assert!(case.plan().watches_pods);
+    assert_eq!(case.message("NextCommand"), "kubectl delete pod web-2 -n shop");
+    assert!(case.message("Stalled").contains("does not replace an unready pod"));
 }
 
 #[rstest]

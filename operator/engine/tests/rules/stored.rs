@@ -23,6 +23,7 @@ use belay_engine::{
     migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
     selection::{Pin, Versions},
+    stored::template_change,
 };
 use belay_workload::UpgradeMark;
 use rstest::rstest;
@@ -31,6 +32,7 @@ use serde_json::{Value, json};
 
 use crate::{
     act::applies,
+    availability::on_unavailable,
     case::{Case, DAY, HOUR, at, digest},
 };
 
@@ -179,6 +181,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::previews(sample!("abb7678"))]
 #[case::failure_log(sample!("e93a141"))]
 #[case::shorter_tag(sample!("6c57226"))]
+#[case::suspect(sample!("13b2072"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -199,7 +202,14 @@ fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
                 AnnotationKey::Deploy => through::<DeployRequest>,
                 AnnotationKey::Digests => through::<Digests>,
                 AnnotationKey::FailureLog => through::<FailureLog>,
-                AnnotationKey::HealthyTemplate => through::<HealthyTemplate>,
+                // Belay no longer uses its fields about Helm's upgrades.
+                AnnotationKey::HealthyTemplate => {
+                    let stored: Value = text.parse().unwrap();
+                    let read = through::<HealthyTemplate>(&stored);
+                    assert_eq!(read["hash"], stored["hash"]);
+                    assert_eq!(read["changedTo"], stored["changedTo"]);
+                    continue;
+                }
                 AnnotationKey::HelmUpgrade => through::<UpgradeMark>,
                 AnnotationKey::HeldBy => through::<HoldRecord>,
                 AnnotationKey::HoldLog => through::<Vec<LoggedHold>>,
@@ -298,7 +308,7 @@ fn a_kept_log_still_explains_its_rollback() {
     assert_eq!(state, Some(FailureState::Undone));
 }
 
-/// If the hash were computed in another way, each failed rollback would blame a Helm upgrade.
+/// If the hash were computed in another way, each failed rollback would report a change.
 #[test]
 fn a_stored_hash_still_matches_its_pod_template() {
     let mut case = sample!("e93a141").case("checkout");
@@ -314,6 +324,28 @@ fn a_stored_hash_still_matches_its_pod_template() {
     case.workload().template_hash = Some("another".to_owned());
     case.settle(DAY);
     assert_ne!(hashes(&mut case), stored);
+}
+
+#[test]
+fn an_outage_with_a_stored_suspect_is_rolled_back_after_its_first_hour() {
+    let mut case = sample!("13b2072").case("till");
+    let stored = template_change(&case.message("Ready")).unwrap().to_owned();
+    assert!(stored.starts_with("Helm has changed"), "{stored}");
+    case.add_policy(&on_unavailable());
+    case.observed.automation.policies[0].spec.target_name = "till".to_owned();
+    let running = case.live();
+
+    // The outage was reported 58 seconds before the sample was saved.
+    case.settle(HOUR - 59);
+    assert_eq!(case.live(), running);
+    let message = case.message("Ready");
+    assert!(
+        message.ends_with("the pod template has changed since 4.3.0 was last healthy"),
+        "{message}"
+    );
+
+    case.work(1);
+    assert!(case.live().contains(":4.2.0"), "{}", case.live());
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use belay_api::{
     Release,
-    release::{Activation, ContainerImage, Revision},
+    conditions::{AVAILABLE, find},
+    release::{Activation, ContainerImage, ReleaseStatus, Revision},
 };
 
 use crate::version::APPLICATION_REVISION;
@@ -10,6 +11,17 @@ use crate::version::APPLICATION_REVISION;
 /// The type of a revision that was recorded from the running image, because no published release
 /// matched that image.
 pub const FROM_IMAGE: &str = "container_image";
+
+/// Part of the message of a Release's `Available`. This is a stored format.
+pub const DURING_FOREIGN_ROLLOUT: &str = "during a rollout that Belay did not begin";
+
+/// Whether the version's own pods were unavailable. If only the pods of another tool's rollout have
+/// never come up, nothing speaks against the version.
+pub fn has_lost_availability(status: &ReleaseStatus) -> bool {
+    find(&status.conditions, AVAILABLE).is_some_and(|available| {
+        available.status == "False" && !available.message.contains(DURING_FOREIGN_ROLLOUT)
+    })
+}
 
 pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()

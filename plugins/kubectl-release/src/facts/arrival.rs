@@ -2,8 +2,8 @@
 //! `status --for` both ask this.
 //!
 //! **A version has arrived once the operator has judged it healthy, and all pods are of the present
-//! template and available.** The verdict alone is not enough, because Helm may have changed the
-//! template since. For the same reason, a failure from before Helm's last write may be over.
+//! template and available.** The verdict alone is not enough, because somebody may have changed
+//! the template since. For the same reason, a failure from before that change may be over.
 //!
 //! Like the operator, the waits do not demand a further pod for which no node has room.
 
@@ -15,13 +15,14 @@ use belay_api::{
 use belay_engine::{
     advice::failure,
     history::{
-        analysis_failure, condition, has_finished_rollout, is_proven, is_written_by_other,
+        analysis_failure, condition, created, has_finished_rollout, is_proven, is_written_by_other,
         last_activation, must_roll_back, open_activation,
     },
     judge::{PodFacts, RolloutFacts},
     observed::WorkloadFacts,
 };
 use jiff::Timestamp;
+use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
     live::{LiveWorkload, parse_workload},
@@ -49,7 +50,8 @@ pub struct WorkloadState {
     trouble: Option<String>,
     /// The pods of that template, apart from those that are being replaced.
     pods: Vec<PodFacts>,
-    helm_wrote: Option<Timestamp>,
+    /// When Helm last wrote the workload, or any tool last changed its pod template.
+    changed: Option<Timestamp>,
     /// When the operator last judged the active Release.
     judged: Option<Timestamp>,
     /// Whether the status is still about an earlier image, or about a deleted workload.
@@ -91,7 +93,7 @@ impl WorkloadState {
             pods: pods.filter(|pod| !pod.deleting && !pod.disrupted).collect(),
             judged: snapshot.active_release().and_then(time_of_verdict),
             trouble: pod.map(|pod| pod.line.log_line()),
-            helm_wrote,
+            changed: helm_wrote.max(template_changed(snapshot, object, &live)),
             is_status_stale,
             gets_no_release,
         }
@@ -107,7 +109,7 @@ impl WorkloadState {
     fn only_lacks_room(&self) -> bool {
         let Some(rollout) = &self.rollout else { return false };
         // Kubernetes never calls a rollout finished if such a pod was added during it.
-        let has_finished = has_finished(rollout) || self.judged > self.helm_wrote;
+        let has_finished = has_finished(rollout) || self.judged > self.changed;
         let mut unready = self.pods.iter().filter(|pod| !pod.ready).peekable();
 
         has_finished
@@ -177,14 +179,30 @@ impl WorkloadState {
         Some(format!("its rollout makes no progress: {cause}"))
     }
 
-    /// Waits instead, if Helm has written the workload `since` the failure and its pods may yet
+    /// Waits instead, if the workload has been changed `since` the failure and its pods may yet
     /// succeed.
     fn fail_unless_corrected(&self, why: String, since: Option<Timestamp>) -> Arrival {
-        let is_older = since.is_some() && since < self.helm_wrote;
+        let is_older = since.is_some() && since < self.changed;
         let may_succeed =
             self.trouble.is_none() && !self.rollout.as_ref().is_some_and(has_lost_pods);
         if is_older && may_succeed { Arrival::Pending } else { Arrival::Failed(why) }
     }
+}
+
+/// When the pod template last changed, as far as that shows. A ReplicaSet that is reused keeps its
+/// time, and a field that is removed leaves no trace in `managedFields`.
+fn template_changed(
+    snapshot: &Snapshot,
+    object: &DynamicObject,
+    live: &LiveWorkload,
+) -> Option<Timestamp> {
+    let writers = object.managed_fields().iter().filter(|entry| {
+        let fields = entry.fields_v1.as_ref();
+        entry.manager.as_ref() != Some(&live.operator_manager)
+            && fields.is_some_and(|fields| fields.0.pointer("/f:spec/f:template").is_some())
+    });
+    let written = writers.filter_map(|entry| Some(entry.time.as_ref()?.0)).max();
+    written.max(snapshot.replica_sets.items().first().and_then(|set| created(&set.metadata)))
 }
 
 fn time_of_verdict(release: &Release) -> Option<Timestamp> {
@@ -277,7 +295,7 @@ mod tests {
     }
 
     /// One replica is wanted. `pods` counts all of them, the new ones and the available ones.
-    fn workload(pods: [i32; 3], reason: &str, helm_wrote: &str) -> WorkloadState {
+    fn workload(pods: [i32; 3], reason: &str, changed: &str) -> WorkloadState {
         let [replicas, updated, available] = pods;
         let progressing = ProgressingFacts { reason: reason.to_owned(), last_update: None };
         let rollout = RolloutFacts {
@@ -288,20 +306,20 @@ mod tests {
             progressing: Some(progressing),
             ..RolloutFacts::default()
         };
-        let helm_wrote = helm_wrote.parse().ok();
-        WorkloadState { rollout: Some(rollout), helm_wrote, ..WorkloadState::default() }
+        let changed = changed.parse().ok();
+        WorkloadState { rollout: Some(rollout), changed, ..WorkloadState::default() }
     }
 
-    fn rolling(pods: [i32; 3], helm_wrote: &str) -> WorkloadState {
-        workload(pods, "ReplicaSetUpdated", helm_wrote)
+    fn rolling(pods: [i32; 3], changed: &str) -> WorkloadState {
+        workload(pods, "ReplicaSetUpdated", changed)
     }
 
-    fn finished(available: i32, helm_wrote: &str) -> WorkloadState {
-        workload([1, 1, available], "NewReplicaSetAvailable", helm_wrote)
+    fn finished(available: i32, changed: &str) -> WorkloadState {
+        workload([1, 1, available], "NewReplicaSetAvailable", changed)
     }
 
-    fn crashing(helm_wrote: &str) -> WorkloadState {
-        WorkloadState { trouble: Some(String::new()), ..rolling([2, 1, 1], helm_wrote) }
+    fn crashing(changed: &str) -> WorkloadState {
+        WorkloadState { trouble: Some(String::new()), ..rolling([2, 1, 1], changed) }
     }
 
     fn ready_since(time: &str) -> WorkloadState {
@@ -322,6 +340,24 @@ mod tests {
 
     fn unseen() -> WorkloadState {
         WorkloadState { is_status_stale: true, ..finished(1, BEFORE) }
+    }
+
+    #[rstest]
+    #[case::the_template("kubectl-set", "f:template", Some(AFTER))]
+    #[case::the_replicas("kubectl-edit", "f:replicas", None)]
+    #[case::belays_own_image("belay-operator", "f:template", None)]
+    fn any_other_tool_that_writes_the_template_changes_it(
+        #[case] manager: &str,
+        #[case] field: &str,
+        #[case] expected: Option<&str>,
+    ) {
+        let entry =
+            json!({ "manager": manager, "time": AFTER, "fieldsV1": { "f:spec": { field: {} } } });
+        let object = from_value(json!({ "metadata": { "managedFields": [entry] } })).unwrap();
+        let live = LiveWorkload::from_object(&object, &AnnotationPrefix::default());
+
+        let changed = template_changed(&Snapshot::default(), &object, &live);
+        assert_eq!(changed, expected.map(|time| time.parse().unwrap()));
     }
 
     #[rstest]

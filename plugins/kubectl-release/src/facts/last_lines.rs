@@ -58,10 +58,13 @@ impl LastLines {
 
         let LogSource { pod, container, .. } = log.record.source.as_ref()?;
         let age = age::format_between(log.record.time, now);
+        // A container that was only unready when its log was read may still have been starting.
+        let state =
+            if log.record.subject.unready_for.is_some() { "so far" } else { "ended like this" };
         let lines = log.lines().into_iter();
         Some(Self {
             heading: format!(
-                "The log of {version} ended like this (pod {pod}, container {container}, {age} ago):"
+                "The log of {version} {state} (pod {pod}, container {container}, {age} ago):"
             ),
             lines: lines.map(|line| plain_text(&line)).collect(),
         })

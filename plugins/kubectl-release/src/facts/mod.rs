@@ -6,6 +6,7 @@ pub mod arrival;
 pub mod automation;
 pub mod autoscaler;
 pub mod chain;
+pub mod changes;
 pub mod diagnosis;
 pub mod doctor;
 pub mod explanation;

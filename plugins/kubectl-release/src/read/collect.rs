@@ -1,16 +1,19 @@
 //! Reads a [`Snapshot`]: the ReleaseTarget first, then everything else concurrently.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, fmt::Debug};
 
 use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
 use belay_engine::slim::Pod;
 use futures::{future::join_all, join};
-use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::LabelSelector};
+use k8s_openapi::{
+    NamespaceResourceScope, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::LabelSelector,
+};
 use kube::{
     Resource, ResourceExt as _,
     api::{DynamicObject, ListParams},
     core::Selector,
 };
+use serde::de::DeserializeOwned;
 
 use super::{
     api::{api_resource, deserialize_object},
@@ -165,9 +168,16 @@ impl Cluster {
         }
 
         let workload = &snapshot.workload;
-        (snapshot.replica_sets, snapshot.pods, snapshot.helm_records) = join!(
+        let revisions = &mut snapshot.controller_revisions;
+        (snapshot.replica_sets, *revisions, snapshot.pods, snapshot.helm_records) = join!(
             read_if(parts.replica_sets, async {
-                self.list_replica_sets(namespace, require_workload(workload)?).await
+                let workload = require_workload(workload)?;
+                let mut sets = self.list_owned(namespace, workload, "Deployment").await?;
+                sets.sort_by_key(|set| Reverse(revision(set)));
+                Ok(sets)
+            }),
+            read_if(parts.controller_revisions, async {
+                self.list_owned(namespace, require_workload(workload)?, "StatefulSet").await
             }),
             read_if(parts.pods, async {
                 self.list_pods(namespace, require_workload(workload)?).await
@@ -179,24 +189,30 @@ impl Cluster {
         snapshot
     }
 
-    async fn list_replica_sets(
+    /// Lists the objects in which a workload of the kind `owner_kind` keeps its pod templates.
+    async fn list_owned<K>(
         &self,
         namespace: &str,
         workload: &DynamicObject,
-    ) -> Result<Vec<ReplicaSet>, UnknownReason> {
-        // Other kinds have no ReplicaSets. `NotAsked` keeps that from being reported as a failure.
-        if workload.types.as_ref().is_none_or(|types| types.kind != "Deployment") {
+        owner_kind: &str,
+    ) -> Result<Vec<K>, UnknownReason>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+        K: Clone + Debug + DeserializeOwned,
+    {
+        // Other kinds have none. `NotAsked` keeps that from being reported as a failure.
+        if workload.types.as_ref().is_none_or(|types| types.kind != owner_kind) {
             return Err(UnknownReason::NotAsked);
         }
 
-        let api = self.namespaced::<ReplicaSet>(namespace);
+        let api = self.namespaced::<K>(namespace);
         let params = ListParams::default().labels_from(&selector_of(workload)?);
-        let mut sets = self.request("list replicasets.apps", api.list(&params)).await?.items;
+        let action = format!("list {}.apps", K::plural(&()));
+        let mut owned = self.request(&action, api.list(&params)).await?.items;
 
         let uid = workload.metadata.uid.as_ref();
-        sets.retain(|set| set.owner_references().iter().any(|owner| Some(&owner.uid) == uid));
-        sets.sort_by_key(|set| Reverse(revision(set)));
-        Ok(sets)
+        owned.retain(|item| item.owner_references().iter().any(|owner| Some(&owner.uid) == uid));
+        Ok(owned)
     }
 
     async fn list_pods(

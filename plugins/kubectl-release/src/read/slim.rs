@@ -18,6 +18,16 @@ pub struct ReplicaSet {
     pub status: ReplicaCounts,
 }
 
+/// A pod template of a StatefulSet. Its `managedFields` tell when it was last reused.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize, Resource)]
+#[resource(inherit = apps::ControllerRevision)]
+#[serde(default)]
+pub struct ControllerRevision {
+    pub metadata: ObjectMeta,
+    pub revision: u64,
+    pub data: Value,
+}
+
 /// The operator's Deployment.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Resource)]
 #[resource(inherit = apps::Deployment)]

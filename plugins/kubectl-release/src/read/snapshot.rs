@@ -22,7 +22,7 @@ use super::{
     group::Group,
     lease::{Operators, Outage},
     object::Object,
-    slim::{Deployment, ReplicaSet},
+    slim::{ControllerRevision, Deployment, ReplicaSet},
 };
 use crate::{
     Cluster,
@@ -38,6 +38,8 @@ pub struct SnapshotParts {
     pub policies: bool,
     /// The workload's ReplicaSets. Only a Deployment has them.
     pub replica_sets: bool,
+    /// What a StatefulSet has in their place.
+    pub controller_revisions: bool,
     pub pods: bool,
     /// The records of the Helm release that the workload belongs to.
     pub helm_records: bool,
@@ -73,6 +75,7 @@ pub struct Snapshot {
     pub policies: Fact<Vec<Object<AutomatedRollbackPolicy>>>,
     /// The workload's ReplicaSets, newest revision first.
     pub replica_sets: Fact<Vec<ReplicaSet>>,
+    pub controller_revisions: Fact<Vec<ControllerRevision>>,
     pub pods: Fact<Vec<Pod>>,
     /// Helm's release Secrets, newest revision first.
     pub helm_records: Fact<Vec<Secret>>,

@@ -11,6 +11,7 @@ use crate::{
     facts::{
         automation::{self, Row},
         chain::Chain,
+        changes::Changes,
         diagnosis::{Diagnosis, Retry},
         helm::{HelmRelease, review},
         last_lines::LastLines,
@@ -48,6 +49,7 @@ struct WhyReport {
     cause: Option<String>,
     /// What Belay will do by itself, and when.
     upcoming_action: Option<String>,
+    changes: Option<Changes>,
     last_lines: Option<LastLines>,
     next_steps: Vec<String>,
     retry: Option<Retry>,
@@ -66,6 +68,7 @@ pub(crate) async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exi
         releases: true,
         rollbacks: true,
         replica_sets: true,
+        controller_revisions: true,
         pods: true,
         policies: true,
         helm_records: true,
@@ -109,6 +112,7 @@ impl WhyReport {
         let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.is(NextStep::Why));
         let mut report = Self {
             title: chain.title,
+            changes: diagnosis.changes.clone(),
             last_lines: LastLines::find(snapshot, &prefix, now),
             next_steps: steps.map(|step| step.text.clone()).collect(),
             retry: diagnosis.retry.clone(),
@@ -212,6 +216,14 @@ impl WhyReport {
         if let Some(wait) = &self.upcoming_action {
             out.print_line(Line::from(wait.as_str()).with_hanging_indent(ADVICE_COLUMN))?;
         }
+        if let Some(Changes { heading, entries }) = &self.changes {
+            out.print_line(Line::from(heading.as_str()).with_hanging_indent(0))?;
+            let width = entries.iter().map(|change| change.age.len()).max().unwrap_or_default();
+            for change in entries {
+                let line = Line::from(format!("  {:<width$}  {}", change.age, change.text));
+                out.print_line(line.with_hanging_indent(width + 4))?;
+            }
+        }
         if let Some(LastLines { heading, lines }) = &self.last_lines {
             out.print_line(Line::from(heading.as_str()).with_hanging_indent(0))?;
             for line in lines {
@@ -260,6 +272,7 @@ impl WhyReport {
             "title": self.title,
             "links": self.rows.iter().map(ReportRow::to_json).collect::<Vec<_>>(),
             "cause": cause,
+            "changes": self.changes,
             "log": log,
             "next": self.next_steps,
             "retry": self.retry.as_ref().map(|retry| &retry.command),

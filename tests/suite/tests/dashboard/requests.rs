@@ -219,3 +219,19 @@ async fn the_log_of_a_failed_version_stays_text_on_the_page_and_in_the_terminal(
     assert_eq!(lines, [STARTING, &"x".repeat(9_000), "</pre><script>alert(1)</script>", escaped]);
     operator.stop().await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failing_pods_show_the_changes_of_their_template_without_its_secrets() -> Result<()> {
+    let bed = Bed::new("changes").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let annotations = json!({ "testbed/fate": "crash-loop", "password": "hunter2" });
+    let change = json!({ "spec": { "template": { "metadata": { "annotations": annotations } } } });
+    bed.patch("web", "kubectl-edit", &change).await?;
+    bed.wait_for_condition("web", "Ready", "Failed").await?;
+
+    let served = Served::start(&bed, &[PATIENT]).await?;
+    let html = served.html(&format!("?target={}/web", bed.namespace)).await?;
+    has(&html, &["annotation password added", "if that change came before the failure"])?;
+    ensure!(!html.contains("hunter2"), "{html}");
+    operator.stop().await
+}

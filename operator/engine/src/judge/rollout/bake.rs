@@ -68,6 +68,9 @@ impl Judge<'_> {
         {
             return failed(progress, RolloutFailure::new(HealthyReason::BakeFailed, message));
         }
+        if !only_few_fail && let Some(ending) = pods::find_ending_pods(known_pods, self.limits) {
+            return failed(progress, ending.failure);
+        }
 
         if self.is_rolled_out(&progress) {
             progress.broken_since = None;

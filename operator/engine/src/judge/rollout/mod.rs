@@ -48,10 +48,19 @@ pub fn judge(
     if facts.desired_replicas == 0 {
         return judge.judge_scaled_to_zero(progress);
     }
-    match progress.succeeded_time.clone() {
+    let mut judgement = match progress.succeeded_time.clone() {
         Some(Time(succeeded)) => judge.judge_after_success(progress, succeeded),
         None => judge.judge_before_success(progress),
+    };
+
+    // A pod that has ended often knows more than the one that has just replaced it.
+    if let RolloutState::Failed(failure) = &mut judgement.state
+        && let Some(end) = pods::describe_last_end(judge.known_pods(), limits)
+        && !failure.message.contains(&end)
+    {
+        failure.message = format!("{}; {end}", failure.message);
     }
+    judgement
 }
 
 /// The inputs of one judgement.
@@ -237,7 +246,7 @@ impl Judge<'_> {
         }
 
         let never_started = progress.updated.unwrap_or_default() == 0;
-        let unready_old_pod = stuck::unready_old_pods(self.facts, self.limits, self.now).next();
+        let unready_old_pod = stuck::unready_old_pods(self.facts, self.limits, self.now).pop();
         let cause = if let Some(pod) = unready_old_pod {
             format!("the StatefulSet waits for its old pod {} to be ready", pod.name)
         } else if never_started {

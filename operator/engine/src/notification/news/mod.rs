@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::{Event, EventKind, GithubSite};
 use crate::{
-    advice::advice_against_upgrade,
+    advice::advice_after_change,
     annotations::annotation,
     deploy::Chosen,
     group::Group,
@@ -63,7 +63,7 @@ impl NotifiedTarget<'_> {
         to: Option<&str>,
         condition: &Condition,
     ) -> Event {
-        let advice = advice_against_upgrade(&condition.message).filter(|_| !kind.is_good_news());
+        let advice = advice_after_change(&condition.message).filter(|_| !kind.is_good_news());
         let mut event = Event {
             kind,
             timestamp: self.now,

@@ -101,6 +101,11 @@ impl<'a> NotifiedTarget<'a> {
         status: &TargetStatus,
         steps: Vec<Suggestion>,
     ) -> Event {
+        // After a change of the pod template, the event has its advice already.
+        if event.advice.is_some() {
+            return event;
+        }
+
         let safe = self.adviser(status).make_safe(steps);
         let Some(first) = safe.next.into_iter().next() else { return event };
 

@@ -1,59 +1,24 @@
 //! Announces that too few pods of a healthy version are available, and that enough are again.
-//!
-//! The target's status shows every outage, but the Release's `Available` leaves out those during
-//! another tool's rollout. A policy may act on the Release before the status is written, so the
-//! write that comes first announces the outage.
 
-use belay_api::{
-    NamedValue as _, Release,
-    conditions::{AVAILABLE, find},
-    reasons::AvailableReason::{MinimumReplicasAvailable, MinimumReplicasUnavailable},
-    target::TargetStatus,
-};
+use belay_api::{Release, conditions::AVAILABLE};
 
 use super::NotifiedTarget;
 use crate::{
-    advice::condition_with_suspect,
-    history::{condition, is_healthy, is_unavailable, tag},
+    history::{condition, is_unavailable, tag},
     notification::{Event, EventKind},
     stored::reports_outage,
 };
 
 impl NotifiedTarget<'_> {
-    pub(super) fn outage_event_for_target(
-        &self,
-        before: Option<&TargetStatus>,
-        after: &TargetStatus,
-    ) -> Option<Event> {
-        let active = self.active_release().filter(|active| is_healthy(active))?;
-        if is_unavailable(active) {
-            return None;
-        }
-
-        let (kind, reason) = match (before.is_some_and(reports_outage), reports_outage(after)) {
-            (false, true) => (EventKind::Unavailable, MinimumReplicasUnavailable),
-            (true, false) if !self.is_down() => (EventKind::Available, MinimumReplicasAvailable),
+    pub(super) fn outage_event(&self, before: &Release, after: &Release) -> Option<Event> {
+        let available = condition(after, AVAILABLE)?;
+        // Belay 0.6 has stored some outages only in the target's status, and announced them.
+        let was_announced = self.status.is_some_and(reports_outage);
+        let kind = match (is_unavailable(before), is_unavailable(after)) {
+            (false, true) if !was_announced => EventKind::Unavailable,
+            (true, false) => EventKind::Available,
             _ => return None,
         };
-        let ready = find(&after.conditions, "Ready")?;
-        let event = self.event(kind, self.previous_version(active), Some(tag(active)), ready);
-        Some(Event { reason: reason.as_str().to_owned(), ..event })
-    }
-
-    pub(super) fn outage_event_for_release(
-        &self,
-        before: &Release,
-        after: &Release,
-    ) -> Option<Event> {
-        let was_known = is_unavailable(before) || self.status.is_some_and(reports_outage);
-        if was_known || !is_unavailable(after) {
-            return None;
-        }
-
-        let available = condition(after, AVAILABLE)?;
-        let cause = self.status.and_then(condition_with_suspect).unwrap_or(available);
-        let previous = self.previous_version(after);
-        let event = self.event(EventKind::Unavailable, previous, Some(tag(after)), cause);
-        Some(Event { reason: available.reason.clone(), ..event })
+        Some(self.event(kind, self.previous_version(after), Some(tag(after)), available))
     }
 }

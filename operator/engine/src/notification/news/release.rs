@@ -45,7 +45,7 @@ impl NotifiedTarget<'_> {
             self.block_event(before, after),
             self.approval_event(before, after),
             self.restore_event(before, after),
-            self.outage_event_for_release(before, after),
+            self.outage_event(before, after),
         ];
         events.into_iter().flatten().collect()
     }

@@ -68,7 +68,7 @@ impl NotifiedTarget<'_> {
         }
     }
 
-    pub(super) fn is_down(&self) -> bool {
+    fn is_down(&self) -> bool {
         let availability = self.workload.and_then(|workload| workload.rollout.availability);
         availability.is_some_and(|availability| !availability.available)
     }

@@ -15,6 +15,7 @@ use crate::{
     history::open_activation,
     notification::{Event, EventKind},
     plan::StatusMessages,
+    stored::POLICY_WAITS,
 };
 
 impl NotifiedTarget<'_> {
@@ -30,7 +31,6 @@ impl NotifiedTarget<'_> {
             self.stall_event(old_conditions, after, messages),
             self.withdrawal_event(old_conditions, after, messages),
             self.crash_event(old_conditions, after),
-            self.outage_event_for_target(before, after),
             before.and_then(|before| self.hold_event(before, after)),
             self.observed_update_event(before, after),
         ];
@@ -47,8 +47,13 @@ impl NotifiedTarget<'_> {
         let old = before.status.as_ref().map(|status| status.conditions.as_slice());
         let new = &after.status.as_ref()?.conditions;
         let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
+        // The outage has had its alarm, and this wait ends by itself.
+        if blocked.message.contains(POLICY_WAITS) {
+            return None;
+        }
+
         let event = self.event_about_running(kind, self.active_version(), blocked);
-        if kind == EventKind::Resumed || event.advice.is_some() {
+        if kind == EventKind::Resumed {
             return Some(event);
         }
 

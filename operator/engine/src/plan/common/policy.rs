@@ -73,7 +73,7 @@ impl<'a> History<'a> {
         &self,
         automation: &Automation,
         deployer: Deployer<'_>,
-        obstacle: impl Fn(&'a Release) -> Option<&'static str>,
+        obstacle: impl Fn(&'a Release) -> Option<String>,
         mut readiness: impl FnMut(&Rollback) -> Readiness,
     ) -> PolicySteps {
         let mut steps = PolicySteps::default();
@@ -124,7 +124,7 @@ impl<'a> History<'a> {
         policy: &Policy,
         readiness: &Readiness,
         unwritten: Option<&str>,
-        obstacle: impl Fn(&'a Release) -> Option<&'static str>,
+        obstacle: impl Fn(&'a Release) -> Option<String>,
         conditions: &mut PolicyConditions,
     ) -> Option<Step> {
         let trigger = &policy.spec.trigger;
@@ -154,7 +154,7 @@ impl<'a> History<'a> {
             return None;
         }
         if let Some(why) = obstacle(active) {
-            conditions.blocked = self.no_destination_condition(active, why);
+            conditions.blocked = self.no_destination_condition(active, &why);
             return None;
         }
         Some(self.fire(policy, active, ordinal))

@@ -24,7 +24,7 @@ use crate::{
         last_activation, must_roll_back, name, open_activation, rollback_name, tag,
         to_release_name,
     },
-    judge::{RolloutState, health, judge},
+    judge::{RolloutState, health, judge, pods},
     plan::{
         Step,
         common::{
@@ -33,10 +33,11 @@ use crate::{
             policy::{NO_DESTINATION, PolicySteps, Readiness},
         },
         findings::{Findings, Stall},
-        healthy_template::{recovering_until, suspect, without_cleared_suspect},
+        healthy_template::{policy_waits_until, without_undone_change},
         rollout::Rollout,
         target_view::Target,
     },
+    stored::POLICY_WAITS,
     time,
 };
 
@@ -68,11 +69,11 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     };
     let Some(cause) = cause else { return Continue(()) };
 
+    let cause = without_undone_change(target, cause);
     let tag = tag(active);
     // The rollout that has failed is itself a rollback, and Belay does not try another one.
     if target.history.rollback_to(active).is_some() {
         decide_to_write(end_run_if_recovered(target, active, findings))?;
-        let cause = without_cleared_suspect(target, cause);
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
         return Continue(());
     }
@@ -130,7 +131,8 @@ fn end_run_if_recovered(
     // A pod without a readiness probe is Ready between its crashes, so it must have run for a
     // while.
     let min_uptime = Some(target.operator.timings.early_failure_after);
-    let crash_loops = health::find_crash_loops(target.pods().unwrap_or_default(), min_uptime, now);
+    let observed = target.pods().unwrap_or_default();
+    let crash_loops = health::find_crash_loops(pods::new_pods(observed), min_uptime, now);
     if !crash_loops.pods.is_empty() {
         findings.wake_if_set(crash_loops.wake);
         return None;
@@ -139,7 +141,9 @@ fn end_run_if_recovered(
     // Flapping pods are often all ready at the moment of the verdict, so that shows no recovery
     // until a whole deadline has passed.
     let retry = time::after(failed.last_transition_time.0, target.settings.deadline);
-    if failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable) && now < retry {
+    let flaps = failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable)
+        || pods::count_ended(observed, |pod| pod.is_new, open_activation(active)?.start_time.0) > 0;
+    if flaps && now < retry {
         findings.wake(retry);
         return None;
     }
@@ -162,21 +166,20 @@ pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
 }
 
 /// Why a policy cannot roll the target back from the active Release.
-fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<&'static str> {
+fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<String> {
     if is_written_by_other(active) {
-        return Some("another manager wrote its image");
+        return Some("another manager wrote its image".to_owned());
+    }
+    if target.destinations(active).is_empty() {
+        return Some(NO_DESTINATION.to_owned());
     }
 
     // The earlier version would get the same pod template, and the rollback would block this one.
-    if is_unavailable(active) && !must_roll_back(active) {
-        if suspect(target, active).is_some() {
-            return Some("Helm has changed the pod template since it was last healthy");
-        }
-        if recovering_until(target, active).is_some() {
-            return Some("its pods are starting with the template that was last healthy");
-        }
-    }
-    target.destinations(active).is_empty().then_some(NO_DESTINATION)
+    let is_only_unavailable = is_unavailable(active) && !must_roll_back(active);
+    let until = policy_waits_until(target).filter(|_| is_only_unavailable)?.strftime("%H:%M UTC");
+    Some(format!(
+        "a change of the pod template has not served for a bake, so {POLICY_WAITS} {until}"
+    ))
 }
 
 /// Whether Belay can carry out the Rollback that a policy would create.
@@ -196,7 +199,7 @@ pub(super) fn report_failed_rollback(
 ) {
     if let Some(failed) = failed_rollback(target, rollout) {
         let name = rollback_name(failed);
-        let cause = without_cleared_suspect(target, message_of(failed));
+        let cause = without_undone_change(target, message_of(failed));
         findings.stall(Stall::RollbackFailed, format!("the Rollback {name} failed: {cause}"));
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     judge::RolloutState,
     plan::{
         findings::{Findings, Progress, Stall},
-        healthy_template::add_suspect,
+        healthy_template::with_change,
         rollout::Rollout,
         target_view::Target,
     },
@@ -61,14 +61,11 @@ fn report(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Op
         return target.failing_pod().is_none().then_some(FOREIGN_ROLLOUT);
     }
 
-    let mut message = format!(
+    let message = format!(
         "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
         target.settings.deadline
     );
-    if let Some(active) = target.active {
-        add_suspect(target, active, &mut message);
-    }
-    findings.stall(Stall::ForeignRolloutStuck, message);
+    findings.stall(Stall::ForeignRolloutStuck, with_change(target, &message));
     None
 }
 

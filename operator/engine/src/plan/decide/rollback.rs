@@ -171,8 +171,8 @@ fn follow<'a>(
     }
     if target.now >= timeout {
         let end = RollbackEnd::timed_out(rollback);
-        return Err(match healthy_template::suspect(target, to) {
-            Some(suspect) if is_at_destination => end.with_detail(&suspect),
+        return Err(match healthy_template::describe_change(target) {
+            Some(change) if is_at_destination => end.with_detail(&change),
             _ => end,
         });
     }

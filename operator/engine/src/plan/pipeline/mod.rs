@@ -166,11 +166,10 @@ impl<'a> Pipeline<'a> {
         }
 
         let destination = self.earlier_destinations().first().map(|release| name(release));
-        let obstacle = if destination.is_none() { Some(NO_DESTINATION) } else { None };
         let policies = history.policy_steps(
             &facts.automation,
             Deployer::Pipeline,
-            |_| obstacle,
+            |_| destination.is_none().then(|| NO_DESTINATION.to_owned()),
             |rollback| self.check_readiness(rollback, findings),
         );
         policies

@@ -13,17 +13,17 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    history::{condition, is_unavailable},
-    judge::{RolloutState, health},
+    history::{DURING_FOREIGN_ROLLOUT, condition, is_unavailable},
+    judge::{RolloutState, health, pods},
     plan::{
         Step,
         common::objects::{put_condition, update_release},
         findings::Findings,
-        healthy_template::recovering_until,
+        healthy_template::{is_undone, with_change},
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
-    stored::{UNAVAILABLE, reports_outage},
+    stored::UNAVAILABLE,
     time,
 };
 
@@ -75,11 +75,15 @@ pub(super) fn record(
     };
 
     let step = match &pod_health {
-        // While another tool rolls out its own change, a policy must not blame the image.
-        PodHealth::Failing(message) if !was_lost && !facts.is_unfinished() => {
+        PodHealth::Failing(cause) if !was_lost => {
+            let message = if facts.is_unfinished() {
+                with_change(target, &format!("{DURING_FOREIGN_ROLLOUT}, {cause}"))
+            } else {
+                with_change(target, cause)
+            };
             update_release(active, |status| {
                 let reason = AvailableReason::MinimumReplicasUnavailable;
-                put_condition(&mut status.conditions, reason, False, message, target.now);
+                put_condition(&mut status.conditions, reason, False, &message, target.now);
             })
         }
         PodHealth::Serving if was_lost => update_release(active, |status| {
@@ -89,23 +93,16 @@ pub(super) fn record(
         _ => None,
     };
 
-    let has_outage = if was_lost || target.stored_status.is_some_and(reports_outage) {
-        matches!(health_after_loss(target, crash_loop.as_ref(), findings), PodHealth::Failing(_))
-    } else {
-        let old_pods_serve = facts.is_unfinished() && availability_since(target, False).is_none();
-        matches!(pod_health, PodHealth::Failing(_)) && !old_pods_serve
-    };
-
-    let recovery = if has_outage { recovering_until(target, active) } else { None };
-    findings.wake_if_set(recovery);
+    // After an undo, the pods that come up are not the ones that have failed.
+    let is_coming_up = facts.is_unfinished() || availability_since(target, True).is_some();
+    let is_recovering = (is_coming_up || awaits_new_pods(target)) && target.failing_pod().is_none();
     let pod_health = match (crash_loop, pod_health) {
         // The later stages hear of any crash loop, even of one that leaves the Release available.
         (Some(crash_loop), _) => PodHealth::Failing(crash_loop.message),
-        (None, PodHealth::Failing(_)) if recovery.is_some() => PodHealth::Starting,
-        (None, PodHealth::Serving) if has_outage => PodHealth::Starting,
+        (None, PodHealth::Failing(_)) if is_recovering && is_undone(target) => PodHealth::Starting,
         (None, pod_health) => pod_health,
     };
-    (Rollout { pod_health, has_outage, ..rollout }, step)
+    (Rollout { pod_health, ..rollout }, step)
 }
 
 /// Finds a crash loop. Its pod may be Ready between two crashes, so the note `CrashLoop` remembers
@@ -118,11 +115,12 @@ fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<Crash
     let noted = target.stored_conditions.note(Note::CrashLoop);
     let since = noted.map_or(target.now, |note| note.since);
 
-    let crash_loop = if let Some(pods) = target.pods() {
+    let crash_loop = if let Some(observed) = target.pods() {
         // A loop that is already noted ends only when its container has run for some time.
         let min_uptime =
             if noted.is_some() { Some(target.operator.timings.early_failure_after) } else { None };
-        let crash_loops = health::find_crash_loops(pods, min_uptime, target.now);
+        let crash_loops =
+            health::find_crash_loops(pods::new_pods(observed), min_uptime, target.now);
         findings.wake_if_set(crash_loops.wake);
 
         let is_outage = crash_loops.pods.len() > spare_pods(target);
@@ -139,11 +137,12 @@ fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<Crash
     Some(crash_loop)
 }
 
-/// How many pods may be down without an outage: as many as the strategy allows, but never all.
+/// How many pods may be down without an outage: as many as the strategy allows, but never all. The
+/// pods that a rollout has added come on top.
 fn spare_pods(target: &Target<'_>) -> usize {
     let facts = &target.workload.rollout;
-    let all_but_one = facts.desired_replicas.saturating_sub(1);
-    facts.max_unavailable.min(all_but_one).try_into().unwrap_or_default()
+    let needed = facts.desired_replicas.saturating_sub(facts.max_unavailable).max(1);
+    facts.replicas.max(facts.desired_replicas).saturating_sub(needed).try_into().unwrap_or_default()
 }
 
 /// How the pods are doing, while the Release's `Available` is true.
@@ -200,8 +199,16 @@ fn health_after_loss(
     findings: &mut Findings,
 ) -> PodHealth {
     // A pod in a crash loop may be Ready between two crashes, so the workload's availability counts
-    // only if enough other pods are known to be left.
+    // only if enough other pods are known to be left. That also holds for the pods that a rollout
+    // has not replaced yet.
+    let present = target.last_seen_pods().iter().filter(|pod| !pod.deleting && !pod.disrupted);
+    let min_uptime = Some(target.operator.timings.early_failure_after);
+    let old = health::find_crash_loops(present.filter(|pod| !pod.is_new), min_uptime, target.now);
+    findings.wake_if_set(old.wake);
+
+    let max_unavailable = target.workload.rollout.max_unavailable.try_into().unwrap_or_default();
     if crash_loop.is_none_or(|crash_loop| crash_loop.impact == Impact::EnoughPodsLeft)
+        && old.pods.len() <= max_unavailable
         && let Some(back) = availability_since(target, True)
         && findings.is_due_or_wake(time::after_signed(back, BACK_AFTER), target.now)
     {

@@ -103,10 +103,7 @@ fn crashes_beside_old_pods(
     };
     let Some(crash_loop) = pods::find_crash_loop(observed, run.limits) else { return false };
 
-    let started = run.limits.applied_at;
-    let old_pods_serve =
-        PodSample::from_pods(pods::old_pods(observed, started), |pod| pod.is_failing(started))
-            .serves();
+    let old_pods_serve = sample_old_pods(observed, run.limits.applied_at).serves();
     if old_pods_serve || reported.is_some() {
         findings.note(Note::CrashLoop, crash_loop.failure.message);
     }
@@ -133,6 +130,12 @@ fn earlier_proof(target: &Target<'_>, run: &JudgedRun<'_>) -> Option<Comparison>
     still_holds.then_some(stored)
 }
 
+/// How the pods of earlier versions have done since a run began.
+fn sample_old_pods(all_pods: &[PodFacts], started: Timestamp) -> PodSample {
+    PodSample::from_pods(pods::old_pods(all_pods, started), |pod| pod.is_failing(started))
+        .with_ended(pods::count_ended(all_pods, |pod| !pod.is_new, started))
+}
+
 /// Compares the pods that exist now.
 fn compare_pods(
     target: &Target<'_>,
@@ -149,9 +152,9 @@ fn compare_pods(
     let release = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
         let is_recent = |changed| target.now < time::after(changed, run.limits.bake);
         pod.is_failing(served) || (flaps && pod.ready_changed.is_some_and(is_recent))
-    });
-    let previous =
-        PodSample::from_pods(pods::old_pods(all_pods, started), |pod| pod.is_failing(started));
+    })
+    .with_ended(pods::count_ended(all_pods, |pod| pod.is_new, started));
+    let previous = sample_old_pods(all_pods, started);
 
     let is_followed = |name: &String| {
         run.limits.followed_containers.iter().any(|followed| followed.to_string() == *name)

@@ -18,8 +18,6 @@
 //! | `BothFail` | serve for a bake's time | `Decided`: excused |
 //! | `Undecided`, `PreviousFailsAlone` | serve for a bake's time | `Decided`: to blame |
 
-use std::slice;
-
 use belay_api::{
     Release,
     conditions::CONTAINERS_STARTED,
@@ -217,7 +215,8 @@ impl SecondLook<'_> {
 
         let failing = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
             self.keeps_failing(pod, stored, findings)
-        });
+        })
+        .with_ended(pods::count_ended(all_pods, |pod| pod.is_new, self.rolled_back));
         if failing.is_as_bad_as(&stored.release) {
             return match (previous_pods, state) {
                 (PreviousPods::OldBesideRelease, State::Undecided) => {
@@ -284,7 +283,7 @@ impl SecondLook<'_> {
         let now = self.target.now;
         // This looks for a new crash loop. A minimum uptime only prolongs one that is known.
         let min_uptime = None;
-        let crash_loops = health::find_crash_loops(slice::from_ref(pod), min_uptime, now);
+        let crash_loops = health::find_crash_loops([pod], min_uptime, now);
         findings.wake_if_set(crash_loops.wake);
         if !crash_loops.pods.is_empty() {
             // A container may still wait out the back-off of a crash that the release caused.

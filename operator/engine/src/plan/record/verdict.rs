@@ -18,10 +18,7 @@ use jiff::Timestamp;
 use super::comparison::{self, JudgedRun};
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
-    judge::{
-        RolloutFailure, RolloutLimits, RolloutState, judge,
-        pods::{has_other_template, old_pods_remain},
-    },
+    judge::{RolloutFailure, RolloutLimits, RolloutState, judge, pods::old_pods_remain},
     plan::{
         Step,
         common::objects::{ReleaseHealth, put_condition, put_health, update_release},
@@ -66,10 +63,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
     let judgement = judge(&target.rollout_facts(), &limits, &progress, target.now);
     findings.wake_if_set(judgement.wake);
     let mut state = judgement.state;
-    if let RolloutState::Failed(failure) = &mut state
-        && limits.is_rollback
-    {
-        healthy_template::add_suspect(target, active, &mut failure.message);
+    if let RolloutState::Failed(failure) = &mut state {
+        failure.message = healthy_template::with_change(target, &failure.message);
     }
 
     let run = JudgedRun { release: active, activation: open, limits: &limits, progress: &progress };
@@ -131,14 +126,9 @@ fn report_state(
             WORKLOAD_PAUSED.to_owned()
         }
         RolloutState::Baking { until } => {
-            let pods = target.last_seen_pods();
-            let message = match until {
-                None if has_other_template(pods) => {
-                    "somebody has changed the pod template; the bake waits for those pods"
-                }
-                None if old_pods_remain(pods) => "the bake begins when the old pods are gone",
-                _ => "",
-            };
+            let awaits_old_pods = until.is_none() && old_pods_remain(target.last_seen_pods());
+            let message =
+                if awaits_old_pods { "the bake begins when the old pods are gone" } else { "" };
             findings.show_progress(Progress::Rollout(ProgressingReason::Baking), message);
             if until.is_some() {
                 findings.show_wait(WaitReason::Bake, *until);

@@ -18,18 +18,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::{
     annotations::Hold,
-    history::{is_system, must_roll_back, tag},
+    history::{is_proven, is_system, must_roll_back, tag},
     hold::HoldRecord,
-    judge::RolloutState,
+    judge::{RolloutState, pods::find_trouble},
     message::Message,
     plan::{
         StageOutcome,
         findings::{Conclusions, Progress},
-        healthy_template::add_suspect,
+        healthy_template::describe_change,
         rollout::{PodHealth, Rollout},
         target_view::Target,
     },
-    stored::{FOREIGN_ROLLOUT, UNAVAILABLE, reports_outage},
+    stored::{FOREIGN_ROLLOUT, template_change},
 };
 
 /// The condition `Ready`.
@@ -67,17 +67,17 @@ pub(super) struct TargetHealth {
     /// `Ready`, unless a failed read or a stall overrides it.
     ready: ReadyCondition,
     held: Option<HeldCondition>,
-    has_outage: bool,
+    /// Says that the pod template has changed, if that may explain a problem.
+    change: Option<String>,
     /// Why Belay only observes the workload, if it does.
     why_observed: Option<String>,
 }
 
 impl TargetHealth {
     /// The health of a workload for which no [`Target`] could be built.
-    pub(super) fn unknown(stored: Option<&TargetStatus>) -> Self {
+    pub(super) fn unknown() -> Self {
         let ready = ReadyCondition::new(Unknown, TargetReadyReason::Unknown, "");
-        let has_outage = stored.is_some_and(reports_outage);
-        Self { ready, held: None, has_outage, why_observed: None }
+        Self { ready, held: None, change: None, why_observed: None }
     }
 }
 
@@ -97,12 +97,10 @@ pub(super) fn build(
     } else {
         health.ready
     };
-    // Notifications learn of an outage from this message, so no other problem may hide it.
-    if health.has_outage && !ready.message.contains(UNAVAILABLE) {
-        if !ready.message.is_empty() {
-            ready.message.push_str("; ");
-        }
-        ready.message.push_str(UNAVAILABLE);
+    // No other problem may hide this fact.
+    if let Some(change) = health.change.filter(|_| template_change(&ready.message).is_none()) {
+        let separator = if ready.message.is_empty() { "" } else { "; " };
+        ready.message = format!("{}{separator}{change}", ready.message);
     }
 
     let mut summary = condition(ready.reason, ready.status, &ready.message, now);
@@ -194,8 +192,7 @@ pub(super) fn assess_health(
         && let PodHealth::Failing(cause) = &rollout.pod_health
         && !is_replacing_pods
     {
-        let mut message = format!("{} was healthy, but {cause}", tag(active));
-        add_suspect(target, active, &mut message);
+        let message = format!("{} was healthy, but {cause}", tag(active));
         ReadyCondition::new(False, TargetReadyReason::Failed, message)
     } else if let Some(held) = &held {
         ReadyCondition::new(Unknown, TargetReadyReason::Held, &held.message)
@@ -219,7 +216,22 @@ pub(super) fn assess_health(
     let why_observed = (target.settings.mode == Mode::Observe).then(|| {
         target.why_read_only().unwrap_or_else(|| "Belay does not change the workload".to_owned())
     });
-    TargetHealth { ready, held, has_outage: rollout.has_outage, why_observed }
+    let change = describe_change(target).filter(|_| is_in_doubt(target, rollout));
+    TargetHealth { ready, held, change, why_observed }
+}
+
+/// Whether the pods have a problem, or have yet to show that they work.
+fn is_in_doubt(target: &Target<'_>, rollout: &Rollout) -> bool {
+    match rollout.state {
+        None | Some(RolloutState::ScaledToZero) => false,
+        Some(RolloutState::Healthy) => {
+            !matches!(rollout.pod_health, PodHealth::Serving)
+                || find_trouble(&target.rollout_facts()).is_some()
+        }
+        // If a version has never worked, a change after its verdict explains nothing.
+        Some(RolloutState::Failed(_)) => target.active.is_some_and(is_proven),
+        Some(_) => true,
+    }
 }
 
 /// `Ready` of a target with nothing under way.

@@ -93,7 +93,7 @@ pub(super) fn invalid_config(
 
     let status = TargetStatus {
         waiting: None,
-        conditions: conditions::build(&conclusions, TargetHealth::unknown(stored), stored, now),
+        conditions: conditions::build(&conclusions, TargetHealth::unknown(), stored, now),
         ..status::with_identity(stored, workload, settings)
     };
     Plan { status: Some(Box::new(status)), ..conclusions.plan }
@@ -112,7 +112,7 @@ pub(super) fn failed_read(
 
     let mut status = status::with_identity(stored, workload, settings);
     let new_conditions =
-        conditions::build(&findings.conclude(), TargetHealth::unknown(stored), stored, now);
+        conditions::build(&findings.conclude(), TargetHealth::unknown(), stored, now);
     let stored_conditions = std::mem::replace(&mut status.conditions, new_conditions);
 
     // Put every stored condition back, except `Ready`.

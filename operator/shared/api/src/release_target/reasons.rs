@@ -14,7 +14,6 @@ use crate::{
             Adopt, Advice, Allow, DescribeJob, Doctor, History, JobLogs, Leave, Owners, PodLogs,
             Publish, Resume, ResumeRollout, RollBack, Status, Watch, Why,
         },
-        OTHER_RELEASE,
     },
     reasons::{HeldReason, TargetReadyReason},
     values::{NamedValue, UnknownValue, named_values, parse, table},
@@ -137,7 +136,7 @@ table! {
         /// once an update has become healthy.
         BreakerOpen = "BreakerOpen", Release => [History, Allow],
         /// The Rollback failed too.
-        RollbackFailed = "RollbackFailed", Health => [Status, History, OTHER_RELEASE],
+        RollbackFailed = "RollbackFailed", Health => [Status, History],
         /// A GitOps controller owns the image, so Belay leaves it alone.
         ManagedByGitOps = "ManagedByGitOps", Apply
             => [Advice("take the workload out of the GitOps controller"), Leave, Owners],

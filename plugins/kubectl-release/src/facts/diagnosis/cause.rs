@@ -127,7 +127,7 @@ impl Cause {
 
 /// Returns the most important cause, or `None` if all is well.
 pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
-    let cause = from_stall(evidence)
+    let mut cause = from_stall(evidence)
         .or_else(|| from_state(evidence))
         .or_else(|| why_read_only(evidence.status).map(observing))
         .or_else(|| from_progress(evidence))
@@ -137,6 +137,12 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| from_selection(evidence))
         .or_else(|| evidence.troubled_pod.map(from_pod))
         .or_else(|| from_observe_mode(evidence))?;
+
+    if let Some(change) = evidence.template_change()
+        && !cause.message.contains(change)
+    {
+        cause.message = format!("{}; {change}", cause.text());
+    }
     Some(Cause { upcoming_action: describe_wait(evidence), ..cause })
 }
 

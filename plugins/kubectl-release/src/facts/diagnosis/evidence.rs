@@ -1,7 +1,11 @@
 //! The inputs that the cause, the remarks and the next steps of a diagnosis have in common.
 
-use belay_api::{AnnotationPrefix, target::TargetStatus};
-use belay_engine::advice::Placeholders;
+use belay_api::{
+    AnnotationPrefix,
+    reasons::TargetReadyReason,
+    target::{StalledReason, TargetStatus},
+};
+use belay_engine::{advice::Placeholders, stored::template_change};
 use jiff::Timestamp;
 
 use crate::{
@@ -29,4 +33,35 @@ pub(super) struct Evidence<'a> {
     /// The names to put into suggested commands.
     pub placeholders: Placeholders<'a>,
     pub now: Timestamp,
+}
+
+impl Evidence<'_> {
+    pub(super) fn stall(&self) -> Option<StalledReason> {
+        self.state.stalled.as_ref()?.reason
+    }
+
+    /// Whether the workload should have pods, and none is available.
+    pub(super) fn has_no_pod(&self) -> bool {
+        let replicas = self.live.filter(|live| live.has_replicas()).map(|live| live.replicas);
+        replicas.is_some_and(|replicas| replicas.wanted > 0 && replicas.available == 0)
+    }
+
+    /// Whether the operator reports that pods or their rollout have failed.
+    pub(super) fn has_failed(&self) -> bool {
+        use StalledReason::{Broken, RollbackFailed, StuckPod};
+
+        self.state.reason == Some(TargetReadyReason::Failed)
+            || matches!(self.stall(), Some(Broken | RollbackFailed | StuckPod))
+    }
+
+    /// Whether pods fail or do not come up, or none serves.
+    pub(super) fn is_in_trouble(&self) -> bool {
+        let has_bad_pod = self.troubled_pod.is_some() || self.unready_pod.is_some();
+        has_bad_pod || self.has_failed() || self.has_no_pod()
+    }
+
+    /// The operator's statement that the pod template has changed, if that may explain trouble.
+    pub(super) fn template_change(&self) -> Option<&str> {
+        template_change(&self.state.message).filter(|_| self.is_in_trouble())
+    }
 }

@@ -23,6 +23,7 @@ pub use self::{
     remark::Remark,
 };
 use super::{
+    changes::Changes,
     explanation::{Placeholders, collect_placeholders},
     history::rollback_cause,
     live::LiveWorkload,
@@ -50,6 +51,8 @@ pub struct Diagnosis {
     pub next_steps: Vec<ShownStep>,
     /// How to deploy a blocked version again. That is a person's choice, and never a next step.
     pub retry: Option<Retry>,
+    /// The latest changes of the pod template, if pods fail or none serves.
+    pub changes: Option<Changes>,
 }
 
 impl Diagnosis {
@@ -88,6 +91,7 @@ impl Diagnosis {
         let setup_problems = setup::find_problems(snapshot, prefix);
         let remarks = remark::collect(&evidence);
         let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup_problems);
+        let changes = if evidence.is_in_trouble() { Changes::find(snapshot, now) } else { None };
 
         Self {
             state,
@@ -99,6 +103,7 @@ impl Diagnosis {
             remarks,
             next_steps: next,
             retry,
+            changes,
         }
     }
 

@@ -9,7 +9,9 @@ use belay_api::{
     target::StalledReason,
 };
 use belay_engine::{
-    advice::{Adviser, Steps, Suggestion, is_block, reminder_after},
+    advice::{
+        Adviser, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block, reminder_after,
+    },
     history,
 };
 
@@ -31,6 +33,10 @@ const UPGRADE_WITH_HELM: &str = "if the chart's hook migrates data, set the char
     new version and upgrade with --post-renderer-args=--accept-image; otherwise:";
 /// The step that precedes the rollback of an update which has not failed yet.
 const GO_BACK: &str = "to go back at once:";
+/// The same while its pods are only unready.
+const GO_BACK_IF_SLOW: &str = "if its pods usually start sooner, go back with:";
+const READ_FIRST: NextStep =
+    NextStep::Advice("read the log and the latest changes of the pod template");
 
 pub(super) fn find(
     evidence: &Evidence<'_>,
@@ -52,7 +58,8 @@ pub(super) fn find(
         status: evidence.status,
         releases: &releases,
         placeholders: evidence.placeholders,
-        serves_nothing: serves_nothing(evidence),
+        // Undoing a change may get pods serving too.
+        serves_nothing: serves_nothing(evidence) && evidence.template_change().is_none(),
         has_window: window.is_some(),
         is_breaker_open: waits_for == Some(WaitReason::BreakerOpen),
         is_manual: evidence.live.is_some_and(|live| live.is_in_manual_mode(evidence.prefix)),
@@ -71,12 +78,16 @@ pub(super) fn find(
     if let Some(cause) = cause {
         proposed.extend(for_cause(evidence, &adviser, cause));
         if can_end_failing_update(evidence) {
-            proposed.extend([Suggestion::Warning(GO_BACK.to_owned()), NextStep::RollBack.into()]);
+            let lead = if evidence.troubled_pod.is_some() { GO_BACK } else { GO_BACK_IF_SLOW };
+            proposed.extend([Suggestion::Warning(lead.to_owned()), NextStep::RollBack.into()]);
         }
     }
     proposed.extend(for_stuck_release(evidence, &adviser, &proposed));
 
     let mut steps = adviser.make_safe(complete_upgrades(proposed, evidence));
+    if let Some(ordered) = order_for_incident(evidence, &steps.next) {
+        steps.next = evidence.placeholders.show_all(ordered);
+    }
     if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
         && skips_a_hook(evidence)
     {
@@ -108,21 +119,59 @@ fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec
     completed
 }
 
+/// Once a version has its verdict or the pod template has changed, its image is only one of several
+/// possible causes. So the steps that do no harm come first, and a rollback gets its condition.
+fn order_for_incident(evidence: &Evidence<'_>, steps: &[ShownStep]) -> Option<Vec<Suggestion>> {
+    let active = evidence.snapshot.active_release()?;
+    let has_verdict = history::last_activation(active)?.verdict.is_some();
+    let first = match evidence.template_change() {
+        _ if evidence.stall() == Some(StalledReason::StuckPod) => return None,
+        Some(_) => UNDO_CHANGE,
+        None if has_verdict && evidence.has_failed() => READ_FIRST,
+        None => return None,
+    };
+
+    let mut ordered = vec![first.into()];
+    if evidence.troubled_pod.is_some_and(|pod| pod.line.status == "CrashLoopBackOff") {
+        ordered.push(NextStep::PodLogs.into());
+    } else if let Some(pod) = &evidence.unready_pod {
+        let pod = in_namespace(&pod.name, evidence.placeholders.namespace);
+        ordered.push(Suggestion::Kubectl(format!("kubectl logs {pod} --all-containers")));
+    }
+
+    let has_rollback_failed = evidence.stall() == Some(StalledReason::RollbackFailed);
+    let may_go_back = has_verdict && can_roll_back(evidence) && !has_rollback_failed;
+    if may_go_back || can_end_failing_update(evidence) {
+        let condition = format!("if {} is at fault:", history::tag(active));
+        ordered.extend([Suggestion::Warning(condition), NextStep::RollBack.into()]);
+    }
+
+    let others = steps.iter().filter(|step| {
+        !step.suggestion.is(NextStep::RollBack)
+            && ![GO_BACK, GO_BACK_IF_SLOW].contains(&&*step.text)
+    });
+    ordered.extend(others.map(|step| step.suggestion.clone()));
+    Some(ordered)
+}
+
 /// Whether a pod of Belay's own update is failing, and a rollback would spare the wait for the
 /// verdict. With `on-failure: stop`, the user has said that the previous version may do harm.
 fn can_end_failing_update(evidence: &Evidence<'_>) -> bool {
     let Some(active) = evidence.snapshot.active_release() else { return false };
     let is_unjudged_update = history::open_activation(active)
         .is_some_and(|run| run.verdict.is_none() && history::is_update(active, run));
-    let is_rolling_back = !evidence.snapshot.rollbacks.values().all(history::has_ended);
     let on_failure =
         evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::OnFailure));
 
     (evidence.troubled_pod.is_some() || evidence.unready_pod.is_some())
         && is_unjudged_update
-        && !is_rolling_back
         && on_failure != Some(OnFailure::Stop.as_str())
-        && evidence.placeholders.instead_of_rollback.is_none()
+        && can_roll_back(evidence)
+}
+
+fn can_roll_back(evidence: &Evidence<'_>) -> bool {
+    evidence.placeholders.instead_of_rollback.is_none()
+        && evidence.snapshot.rollbacks.values().all(history::has_ended)
 }
 
 /// Whether `helm upgrade` runs a hook with a followed image, which an update by Belay would skip.
@@ -195,13 +244,10 @@ fn release_of<'a>(adviser: &Adviser<'a>, version: &str) -> Option<&'a Release> {
 
 /// Whether the target has no available pod, and Belay will not change that by itself.
 fn serves_nothing(evidence: &Evidence<'_>) -> bool {
-    let Some(live) = evidence.live else { return false };
-    let has_no_pod = live.replicas.wanted > 0 && live.replicas.available == 0;
-
     // A stall counts only if an earlier version has caused it, and not, for example, a setting.
     let has_version_failed = match &evidence.state.stalled {
         Some(stalled) => stalled.reason.is_some_and(StalledReason::is_ended_by_update),
         None => evidence.state.is_bad(),
     };
-    live.has_replicas() && has_no_pod && has_version_failed
+    evidence.has_no_pod() && has_version_failed
 }

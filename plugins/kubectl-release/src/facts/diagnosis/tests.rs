@@ -271,6 +271,53 @@ fn lost_availability_is_at_the_last_step(#[case] available: &str, #[case] step: 
     assert_eq!((cause.step, cause.text().as_str()), (step, "too few pods"));
 }
 
+const CHANGED: &str = "the pod template has changed since v0.4.0 was last healthy";
+const OLD_SUSPECT: &str = "Helm has changed the pod template since v0.4.0 was last healthy, so its \
+    upgrade of 2026-01-01 10:00:00 UTC is the suspect";
+
+fn saying_ready(mut scene: Scene, message: &str) -> Scene {
+    message.clone_into(&mut scene.status.conditions[0].message);
+    scene
+}
+
+/// 0.4.0 has been healthy. The scene has no Releases that `rollback` could read, so one is offered.
+#[rstest]
+#[case::no_change(failed(), "read the log", true)]
+#[case::a_change(failed().saying(CHANGED), "if that change came before", true)]
+#[case::a_stored_suspect(failed().saying(OLD_SUSPECT), "if that change came before", true)]
+#[case::no_progress(stalled(StalledReason::Broken), "read the log", true)]
+#[case::no_pod_for_a_minute(
+    saying_ready(Scene::progressing(ProgressingReason::Rolling), CHANGED).without_pods(),
+    "if that change came before",
+    true
+)]
+#[case::a_rollback_has_failed(stalled(StalledReason::RollbackFailed), "read the log", false)]
+#[case::a_stuck_pod(
+    saying_ready(stalled(StalledReason::StuckPod), CHANGED).note(Note::NextCommand, "kubectl delete pod cart-0"),
+    "kubectl delete pod",
+    false
+)]
+fn after_the_verdict_a_rollback_comes_later_and_with_its_condition(
+    #[case] scene: Scene,
+    #[case] first: &str,
+    #[case] is_offered: bool,
+) {
+    let mut scene = scene.ran("v0.4.0", "Healthy");
+    scene.status.active = Some("cart-v0.4.0".to_owned());
+    let diagnosis = scene.diagnosis();
+
+    let steps: Vec<_> = diagnosis.next_steps.iter().map(|step| step.text.as_str()).collect();
+    assert!(steps[0].starts_with(first), "{steps:?}");
+    let rollback = steps.iter().position(|step| step.contains("roll"));
+    assert_eq!(
+        rollback.map(|at| steps[at - 1]),
+        is_offered.then_some("if v0.4.0 is at fault:"),
+        "{steps:?}"
+    );
+    let states_change = diagnosis.cause.unwrap().message.contains("pod template");
+    assert_eq!(states_change, diagnosis.state.message.contains("pod template"));
+}
+
 const RETRY: &str = "kubectl release resume cart -n shop --allow v0.5.0";
 
 /// v0.5.0 is blocked in each scene.

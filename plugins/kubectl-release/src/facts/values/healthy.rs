@@ -53,7 +53,7 @@ pub(super) fn choose_release<'r>(
 
     // The target's note describes the pods that run now, so it counts only against the active
     // Release. An earlier Release has its own record of whether it was crashing.
-    let is_failing_now = history::is_unavailable(latest)
+    let is_failing_now = latest.status.as_ref().is_some_and(history::has_lost_availability)
         || find(&status.conditions, Note::CrashLoop.as_str()).is_some();
     let has_failed = history::must_roll_back(latest) || history::was_crashing(latest);
     if has_failed || (is_active(latest) && is_failing_now) {

@@ -13,13 +13,13 @@ use super::args::HistoryArgs;
 use crate::{
     Error, Exit, Session,
     error::ErrorClass,
-    facts::history::HistoryEntry,
+    facts::{
+        changes::{HASH_LABEL, has_images},
+        history::HistoryEntry,
+    },
     print::{Line, Paint, object},
     read::{Snapshot, slim::ReplicaSet},
 };
-
-/// The label that the Deployment controller adds to each template.
-const HASH_LABEL: &str = "pod-template-hash";
 
 /// One side of the diff.
 struct Side<'a> {
@@ -127,25 +127,10 @@ fn images_of<'s>(snapshot: &'s Snapshot, entry: &HistoryEntry) -> &'s [Container
     status.map(|status| status.images.as_slice()).unwrap_or_default()
 }
 
-fn has_image(set: &ReplicaSet, image: &ContainerImage) -> bool {
-    let (list, name) = match image.container.strip_prefix("init:") {
-        Some(name) => ("initContainers", name),
-        None => ("containers", image.container.as_str()),
-    };
-    // Admission control may have changed the image, and the ReplicaSet has the result.
-    let wanted = image.stored.as_ref().unwrap_or(&image.asked);
-
-    let mut containers = set.spec.template["spec"][list].as_array().into_iter().flatten();
-    containers.any(|container| container["name"] == name && container["image"] == *wanted)
-}
-
 /// Returns the pod template of the newest ReplicaSet that has all of these images. `sets` must be
 /// sorted newest first, as they are in a snapshot.
 fn find_template(images: &[ContainerImage], sets: &[ReplicaSet]) -> Option<Value> {
-    if images.is_empty() {
-        return None;
-    }
-    let set = sets.iter().find(|set| images.iter().all(|image| has_image(set, image)))?;
+    let set = sets.iter().find(|set| has_images(&set.spec.template, images))?;
     let mut template = set.spec.template.clone();
 
     // Sort the keys as `kubectl get -o yaml` does.

@@ -9,7 +9,7 @@ use belay_api::{
     rollback::RollbackStatus,
     values::NamedValue as _,
 };
-use belay_engine::advice::advice_against_upgrade;
+use belay_engine::advice::advice_after_change;
 use futures::TryStreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 
@@ -126,7 +126,7 @@ fn report_outcome(
         return Ok(Exit::Done);
     }
 
-    if let Some(advice) = status.message.as_deref().and_then(advice_against_upgrade) {
+    if let Some(advice) = status.message.as_deref().and_then(advice_after_change) {
         session.out.print_note(format!("hint: {}", advice.template()))?;
         return Ok(Exit::Bad);
     }

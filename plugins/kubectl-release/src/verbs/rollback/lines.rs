@@ -1,12 +1,13 @@
 //! Puts the plan of a rollback into sentences, for the terminal and the dashboard alike.
 
 use belay_api::annotations::AnnotationKey;
-use belay_engine::advice::{advice_against_upgrade, condition_with_suspect};
+use belay_engine::{advice::UNDO_CHANGE, stored::template_change};
 
 use crate::{
     facts::{
         helm::{Forecast, HelmRelease, chart::used_belay},
         plan::{RollbackPreview, followed_containers},
+        summary::TargetSummary,
     },
     print::Line,
     verbs::{plan::row, target::Target},
@@ -21,7 +22,10 @@ pub(super) fn plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> 
         row("version", format!("Belay replaces {from_tag} with {destination}.")),
         row("settings", "Only the image changes. Chart values and configuration stay as they are."),
     ];
-    lines.extend(suspect_rows(target));
+    let state = TargetSummary::from_status(target.snapshot.status());
+    if let Some(change) = template_change(&state.message) {
+        lines.extend([row("changed", change), row("instead", UNDO_CHANGE.template())]);
+    }
 
     if let Some(others) = target.describe_other_members() {
         lines
@@ -69,12 +73,4 @@ fn needs_post_renderer(target: &Target, plan: &RollbackPreview) -> bool {
         Forecast::after_apply(&helm_release, live, container, &change.to, prefix)
     });
     forecasts.any(|forecast| forecast.is_kept_with_belay() && !forecast.is_kept_by_plain_helm())
-}
-
-/// Warns that the rollback is unlikely to help, if the operator suspects a Helm upgrade.
-fn suspect_rows(target: &Target) -> Vec<Line> {
-    let problem = target.snapshot.status().and_then(condition_with_suspect);
-    let message = problem.map_or("", |problem| &problem.message);
-    let Some(advice) = advice_against_upgrade(message) else { return Vec::new() };
-    vec![row("suspect", message), row("instead", advice.template())]
 }

@@ -4,6 +4,7 @@ use belay_api::{
     NextStep,
     target::{Gate, UpdateStep},
 };
+use belay_engine::advice::Suggestion;
 
 use super::view::TargetView;
 use crate::{
@@ -61,10 +62,15 @@ impl TargetView<'_> {
     fn step_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {
         // Do not suggest the command that the user has just run.
         let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.shows_status());
-        // The steps that correct a setup work only together.
+        let steps: Vec<_> = steps.collect();
+
+        // The steps that correct a setup work only together, and so do a condition and its step.
         let is_setup = diagnosis.state.is_read_only || diagnosis.setup_faults().next().is_some();
-        let count = if is_setup { usize::MAX } else { MAX_NEXT_STEPS };
-        let steps: Vec<_> = steps.take(count).map(|step| step.text.clone()).collect();
+        let last = steps.get(MAX_NEXT_STEPS - 1).map(|step| &step.suggestion);
+        let ends_with_condition = matches!(last, Some(Suggestion::Warning(_)));
+        let count =
+            if is_setup { steps.len() } else { MAX_NEXT_STEPS + usize::from(ends_with_condition) };
+        let steps: Vec<_> = steps.iter().take(count).map(|step| step.text.clone()).collect();
 
         let mut lines = Vec::new();
         for (index, step) in steps.iter().enumerate() {

@@ -8,6 +8,7 @@ pub(super) const BASIC: SnapshotParts = SnapshotParts {
     rollbacks: false,
     policies: false,
     replica_sets: true,
+    controller_revisions: false,
     pods: true,
     helm_records: true,
     operator: false,
@@ -19,6 +20,7 @@ pub(super) const BASIC: SnapshotParts = SnapshotParts {
 
 /// All that a diagnosis may need.
 pub(crate) const FULL: SnapshotParts = SnapshotParts {
+    controller_revisions: true,
     operator: true,
     rollbacks: true,
     policies: true,

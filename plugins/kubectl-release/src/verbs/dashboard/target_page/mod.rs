@@ -26,6 +26,7 @@ use super::{
 use crate::{
     facts::{
         automation,
+        changes::Changes,
         diagnosis::Diagnosis,
         explanation::{can_roll_back, lacks_driver},
         last_lines::LastLines,
@@ -50,6 +51,7 @@ pub(super) struct TargetPage {
     notices: Vec<String>,
     /// `None` for a target that a pipeline deploys.
     diagnosis: Option<DiagnosisText>,
+    changes: Option<Changes>,
     last_lines: Option<LastLines>,
     remarks: Vec<Badge>,
     details: Vec<KeyFact>,
@@ -105,6 +107,7 @@ impl TargetPage {
             outages: snapshot.outage().into_iter().cloned().collect(),
             notices: inputs.notices(),
             diagnosis: None,
+            changes: None,
             last_lines: None,
             remarks: Vec::new(),
             details: inputs.details(),
@@ -128,6 +131,7 @@ impl TargetPage {
             None => Badge::new(icon, state),
         };
         page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
+        page.changes.clone_from(&diagnosis.changes);
         page.last_lines = LastLines::find(snapshot, &inputs.prefix, options.now);
         page.remarks = inputs.remarks(&diagnosis);
         page.remarks.extend(automation::rows(snapshot).iter().map(Badge::from));

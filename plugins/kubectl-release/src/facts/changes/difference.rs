@@ -1,0 +1,169 @@
+//! Describes the difference between two pod templates.
+//!
+//! People paste this into chats, and any text in a template may be a secret. So only images,
+//! resources and numbers are shown with their values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_api::release::ContainerImage;
+use belay_engine::workload::RESTARTED_AT;
+use serde_json::Value;
+
+use crate::facts::live::{shorten_digest, tag};
+
+pub(super) const RESTARTED: &str = "restarted";
+/// The label that the Deployment controller adds to each template.
+pub const HASH_LABEL: &str = "pod-template-hash";
+const MAX_FIELDS: usize = 8;
+/// If one of these is added or removed as a whole, its entries are listed all the same.
+const COLLECTIONS: [&str; 7] =
+    ["metadata", "annotations", "labels", "env", "resources", "limits", "requests"];
+
+/// A field that differs. A missing value is `null`.
+struct Field<'t> {
+    path: Vec<String>,
+    old: &'t Value,
+    new: &'t Value,
+}
+
+/// Returns `None` if the templates are the same.
+pub(super) fn describe(old: &Value, new: &Value) -> Option<String> {
+    let has_one_container = new["spec"]["containers"].as_array().is_some_and(|all| all.len() == 1);
+    let fields = compare_templates(old, new);
+
+    let shown = fields.iter().take(MAX_FIELDS);
+    let mut texts: Vec<_> = shown.map(|field| field.describe(has_one_container)).collect();
+    if fields.len() > MAX_FIELDS {
+        texts.push(format!("and {} more", fields.len() - MAX_FIELDS));
+    }
+    (!texts.is_empty()).then(|| texts.join(", "))
+}
+
+pub(super) fn is_only_images(old: &Value, new: &Value) -> bool {
+    let is_image = |field: &Field<'_>| field.path.last().is_some_and(|key| key == "image");
+    compare_templates(old, new).iter().all(is_image)
+}
+
+/// Whether the template has a Release's images.
+pub fn has_images(template: &Value, images: &[ContainerImage]) -> bool {
+    let has_image = |image: &ContainerImage| {
+        let (list, name) = match image.container.strip_prefix("init:") {
+            Some(name) => ("initContainers", name),
+            None => ("containers", image.container.as_str()),
+        };
+        // Admission control may have changed the image, and the template has the result.
+        let wanted = image.stored.as_ref().unwrap_or(&image.asked);
+
+        let mut containers = template["spec"][list].as_array().into_iter().flatten();
+        containers.any(|container| container["name"] == name && container["image"] == *wanted)
+    };
+    !images.is_empty() && images.iter().all(has_image)
+}
+
+/// The spec comes first, because a chart often changes many labels with it.
+fn compare_templates<'t>(old: &'t Value, new: &'t Value) -> Vec<Field<'t>> {
+    let parts = ["spec", "metadata"].into_iter();
+    let mut fields: Vec<_> =
+        parts.flat_map(|key| compare(vec![key.to_owned()], &old[key], &new[key])).collect();
+    fields.retain(|field| field.path.last().is_none_or(|key| key != HASH_LABEL));
+    fields
+}
+
+fn compare<'t>(path: Vec<String>, old: &'t Value, new: &'t Value) -> Vec<Field<'t>> {
+    if old == new {
+        return Vec::new();
+    }
+
+    let is_collection = path.last().is_some_and(|key| COLLECTIONS.contains(&key.as_str()));
+    let is_variable = path.iter().nth_back(1).is_some_and(|parent| parent == "env");
+    let is_whole = is_variable || (!is_collection && (old.is_null() || new.is_null()));
+    let Some((before, after)) = entries(old).zip(entries(new)).filter(|_| !is_whole) else {
+        return vec![Field { path, old, new }];
+    };
+
+    let mut fields = Vec::new();
+    for key in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
+        let [old, new] =
+            [&before, &after].map(|side| side.get(key).map_or(&Value::Null, |value| value));
+        fields.extend(compare([&path[..], std::slice::from_ref(key)].concat(), old, new));
+    }
+    // The order of a list has changed, or one of two entries with the same name.
+    if fields.is_empty() && old.is_array() && new.is_array() {
+        fields.push(Field { path, old, new });
+    }
+    fields
+}
+
+/// The fields of an object, or the objects of a list by their names or positions.
+fn entries(value: &Value) -> Option<BTreeMap<String, &Value>> {
+    let name = |index: usize, item: &Value| {
+        item["name"].as_str().map_or_else(|| index.to_string(), str::to_owned)
+    };
+    match value {
+        Value::Null => Some(BTreeMap::new()),
+        Value::Object(map) => Some(map.iter().map(|(key, value)| (key.clone(), value)).collect()),
+        Value::Array(items) if items.iter().all(Value::is_object) => {
+            Some(items.iter().enumerate().map(|(index, item)| (name(index, item), item)).collect())
+        }
+        _ => None,
+    }
+}
+
+impl Field<'_> {
+    /// The name of a container that `is_alone` in its pod is left out.
+    fn describe(&self, is_alone: bool) -> String {
+        let path: Vec<_> = self.path.iter().map(String::as_str).collect();
+        let (container, path) = match &path[..] {
+            ["spec", "containers", _, rest @ ..] if is_alone && !rest.is_empty() => (None, rest),
+            [_, "containers" | "initContainers", name, rest @ ..] if !rest.is_empty() => {
+                (Some(name), rest)
+            }
+            path => (None, path.get(1..).unwrap_or_default()),
+        };
+
+        let is_numeric =
+            [self.old, self.new].iter().all(|value| value.is_number() || value.is_null());
+        let text = match path {
+            ["annotations", RESTARTED_AT] => RESTARTED.to_owned(),
+            [list @ ("annotations" | "labels" | "env"), name] => {
+                format!("{} {name} {}", list.trim_end_matches('s'), self.verb())
+            }
+            ["image"] => self.describe_image(),
+            ["resources", kind @ ("limits" | "requests"), name] => {
+                format!("{kind}.{name} {}", self.values())
+            }
+            _ if is_numeric => format!("{} {}", path.join("."), self.values()),
+            _ => format!("{} {}", path.join("."), self.verb()),
+        };
+        container.map(|name| format!("{name}: ")).unwrap_or_default() + &text
+    }
+
+    fn verb(&self) -> &'static str {
+        match (self.old, self.new) {
+            (Value::Null, _) => "added",
+            (_, Value::Null) => "removed",
+            _ => "changed",
+        }
+    }
+
+    fn values(&self) -> String {
+        let [old, new] = [self.old, self.new].map(|value| match value {
+            Value::String(text) => text.clone(),
+            Value::Number(number) => number.to_string(),
+            _ => "none".to_owned(),
+        });
+        format!("{old} → {new}")
+    }
+
+    /// Shows the shortest part that tells the two images apart.
+    fn describe_image(&self) -> String {
+        let images = [self.old, self.new].map(|image| image.as_str().unwrap_or("none"));
+        let digests = images.map(|image| {
+            image.split_once('@').map_or_else(|| tag(image), |(_, digest)| shorten_digest(digest))
+        });
+        let forms = [images.map(tag), digests];
+        let [old, new] =
+            forms.into_iter().find(|[old, new]| old != new).unwrap_or(images.map(str::to_owned));
+        format!("image {old} → {new}")
+    }
+}
