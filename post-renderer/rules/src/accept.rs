@@ -8,7 +8,7 @@
 
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
-    chart_tag::ChartTag,
+    chart_tag::{ChartTag, has_same_repository},
     kept::{Following, accept_option, is_pinned},
     parse_image,
 };
@@ -126,7 +126,8 @@ pub fn decide(
     // The operator may have added a digest to the chart's tag. That is still the chart's version,
     // so there is nothing to accept. Helm's revision needs the image all the same: once a later
     // upgrade has accepted another one, a rollback to a revision without an image would fail.
-    if chart == running || is_pinned(chart, running) {
+    // A mirror's copy does not count here, because the option is how users move to another host.
+    if chart == running || (is_pinned(chart, running) && has_same_repository(chart, running)) {
         if let ImageDecision::Strip { image } = &verdict.decision {
             let decision = ImageDecision::Preserve { image: image.clone() };
             *verdict =
@@ -244,6 +245,21 @@ mod tests {
 
         assert_eq!(matches!(verdict.decision, ImageDecision::Preserve { .. }), is_stored);
         assert!(!verdict.is_accepted);
+    }
+
+    #[rstest]
+    #[case::the_same_host("old.example/till:4.2.0", false)]
+    #[case::another_host("new.example/till:4.2.0", true)]
+    #[case::another_host_and_folder("new.example/copies/till:4.2.0", true)]
+    fn a_running_digest_does_not_hide_a_move(#[case] chart: &str, #[case] is_accepted: bool) {
+        let question = question(chart);
+        let image = format!("old.example/till:4.2.0@sha256:{}", "c".repeat(64));
+        let mut verdict = ImageVerdict::new(&question, ImageDecision::Strip { image }, "followed");
+        let settings = Settings { accept_image: AcceptImage::Unnamed, ..Settings::default() };
+
+        decide(&question, &mut verdict, Following::ByImage, |_| true, &settings);
+
+        assert_eq!(verdict.is_accepted, is_accepted);
     }
 
     /// Both workloads run 4.2. A tag has a `+` if this upgrade changes it.

@@ -72,7 +72,7 @@ impl Setting<'_> {
                 format!("the chart's {name}: {chart:?} replaces {live:?}, which was set by hand")
             }
             Effect::Keeps if self.key == AnnotationKey::Hold => {
-                format!("{name}: {live:?} stays, because only `kubectl release resume` ends a hold")
+                format!("{name}: {live:?} stays, because an upgrade never ends a person's hold")
             }
             Effect::Keeps => format!(
                 "{name}: {live:?} was set by hand, and stays until the chart changes its \

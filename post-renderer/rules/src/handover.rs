@@ -93,8 +93,7 @@ fn patch_entry(
     let is_operator = settings.image_owners.iter().any(|owner| owner == manager);
 
     // This entry has the images that are lent to Helm, and conflicts with an upgrade all the same.
-    let is_borrower =
-        manager == BORROWER && entry["time"].is_null() && entry["operation"] == "Update";
+    let is_borrower = manager == BORROWER && entry["operation"] == "Update";
 
     let entry_path = PointerBuf::from_tokens(["metadata", "managedFields", &index.to_string()]);
     let fields_path = entry_path.with_trailing_token("fieldsV1");
@@ -110,18 +109,21 @@ fn patch_entry(
         };
         // The operator's claim below a lent image causes no conflict, and a rollback needs it.
         let owned = keys.iter().fold(&fields, |parent, key| &parent[key]);
-        if matches!(part, HandedPart::Image(_)) && *owned != json!({}) {
+        let is_image = matches!(part, HandedPart::Image(_));
+        if is_image && *owned != json!({}) {
             continue;
         }
+
+        // Once the entry has a time, somebody has written as Helm. That may have been client-side
+        // apply, and Helm must go on owning what it is to remove.
+        let must_let_go = !is_helm || (is_borrower && (is_image || entry["time"].is_null()));
 
         // A JSON patch can add an annotation only to an entry that still has a map of them.
         let has_annotations = fields["f:metadata"]["f:annotations"].is_object();
         if is_new_owner && has_annotations {
             let path = fields_path.concat(&PointerBuf::from_tokens(&keys));
             changes.push(PatchOperation::Add(AddOperation { path, value: json!({}) }));
-        } else if (!is_helm || is_borrower)
-            && let Some(removed) = remove(&mut fields, &keys)
-        {
+        } else if must_let_go && let Some(removed) = remove(&mut fields, &keys) {
             let path = fields_path.concat(&removed);
             changes.push(PatchOperation::Remove(RemoveOperation { path }));
         }

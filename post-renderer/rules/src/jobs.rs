@@ -15,8 +15,8 @@ use super::{
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
     kept::{
-        ACCEPT_ADVICE, KeptImage, compare, find_image_to_copy, is_higher, is_pinned,
-        is_same_version, without_needless_digest,
+        ACCEPT_ADVICE, KeptImage, compare, find_image_to_copy, has_pinned_tag, is_higher,
+        is_pinned, is_same_version, without_needless_digest,
     },
     object::{items, kind_and_name},
     parse_image, tag_of,
@@ -255,7 +255,7 @@ impl<'a> HookOrJob<'a> {
         let workload = to_copy.workload_name();
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&to_copy.change);
-        let is_same_version = is_pinned(image, live) || image == live;
+        let is_same_version = has_pinned_tag(image, live) || image == live;
         let is_untried = to_copy.chart_tag == ChartTag::Untried;
 
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next

@@ -13,7 +13,9 @@ use belay_workload::{
 };
 
 pub use super::versions::{compare, is_higher, is_same_product, is_same_version};
-pub(crate) use super::versions::{has_version, is_pinned, rank, without_needless_digest};
+pub(crate) use super::versions::{
+    has_pinned_tag, has_version, is_pinned, rank, without_needless_digest,
+};
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
     chart_tag::{ChartTag, has_same_repository, is_same_image},
@@ -60,7 +62,9 @@ impl KeptImage {
     /// Whether this upgrade may ask for a version that has never been healthy here. Only then does
     /// `--strict` refuse to override it.
     pub(crate) fn is_new_request(&self) -> bool {
-        self.change != ChartChange::No && self.chart_tag == ChartTag::Untried
+        let is_running_version =
+            has_pinned_tag(&self.chart, &self.live) && has_version(&self.chart);
+        self.change != ChartChange::No && self.chart_tag == ChartTag::Untried && !is_running_version
     }
 
     /// Whether the workload has run the chart's version, or had left it behind at the last upgrade.

@@ -119,6 +119,7 @@ mod tests {
     #[case::blocked("till:4.2.0", "Blocked", false)]
     #[case::lower_than_the_chart("till:4.0.0", "Healthy", false)]
     #[case::another_repository("scale:4.2.0", "Healthy", false)]
+    #[case::the_same_name_in_another_folder("other/till:4.2.0", "Healthy", false)]
     #[case::another_variant("till:4.2.0-alpine", "Healthy", false)]
     fn only_a_newer_version_that_worked_replaces_the_charts(
         #[case] last_image: &str,

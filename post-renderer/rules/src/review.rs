@@ -92,7 +92,7 @@ pub fn describe_kind_limit(kind: &str) -> Option<String> {
     match kind.parse() {
         Ok(WorkloadKind::Deployment) => None,
         Ok(known) if WorkloadKind::FOLLOWABLE.contains(&known) => {
-            Some(format!("Belay follows {kind}s only if its chart's value `kinds` lists {kind}"))
+            Some(format!("Belay follows {kind}s only if `kinds` lists {kind} in Belay's values"))
         }
         _ => Some(format!("Belay does not follow {kind}s")),
     }

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 pub use self::{
     stale::{StaleCount, StaleField, StaleRevision},
     way_back::{
-        ReplacedImage, how_to_go_back, how_to_prepare, how_to_restore, how_to_undo_despite_conflict,
+        ReplacedImage, how_to_delete, how_to_go_back, how_to_go_back_by_upgrade, how_to_prepare,
+        how_to_restore, how_to_undo_despite_conflict, last_healthy_image,
     },
 };
 use super::{
@@ -24,7 +25,7 @@ use super::{
     chart_value::ChartValue,
     history::PreviousObject,
     item_index,
-    object::{enclosing_items, is_image_field, items, kind_and_name, set_field},
+    object::{enclosing_items, is_image_field, items, kind_and_name, namespace_or, set_field},
     replicas,
 };
 
@@ -84,7 +85,24 @@ pub struct Danger {
     pub is_older: bool,
     /// Whether the rollback would work, and lose nothing but a replica count.
     pub is_only_a_count: bool,
+    /// What the upgrade removes, if that is the whole cause.
+    pub removal: Option<Removal>,
     pub sentence: String,
+}
+
+/// What a rollback would have to create again, but without an image.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Removal {
+    Workload(RemovedWorkload),
+    Container,
+}
+
+/// A workload that the chart has dropped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemovedWorkload {
+    /// As kubectl names it, such as `deployment/web`.
+    resource: String,
+    namespace: String,
 }
 
 /// Two dry runs that show whether [fields that stay](Upgrade::find_left_behind) fail an upgrade.
@@ -168,7 +186,34 @@ impl Upgrade<'_> {
             record.revision,
             if is_certain { "would" } else { "may" },
         );
-        Some(Danger { is_certain, is_older, is_only_a_count, sentence })
+        let removal = self.find_removal(&lost);
+        Some(Danger { is_certain, is_older, is_only_a_count, removal, sentence })
+    }
+
+    fn find_removal(self, lost: &[FieldPath]) -> Option<Removal> {
+        let Some(next) = self.next else { return self.as_removed().map(Removal::Workload) };
+        let is_in_dropped_container = |path| {
+            is_image_field(path) && enclosing_items(path).any(|item| item.value_in(next).is_none())
+        };
+        lost.iter().all(is_in_dropped_container).then_some(Removal::Container)
+    }
+
+    /// Returns the object if it is a workload that the chart drops, and that stays only because a
+    /// person has annotated it.
+    pub fn find_kept_workload(self) -> Option<RemovedWorkload> {
+        let is_kept_by_hand =
+            survives_removal(self.live.ok()??) && !survives_removal(self.previous.object());
+        if self.next.is_none() && is_kept_by_hand { self.as_removed() } else { None }
+    }
+
+    fn as_removed(self) -> Option<RemovedWorkload> {
+        let object = self.previous.object();
+        let (kind, name) = kind_and_name(object);
+        let kind = WorkloadKind::from_type_meta(object["apiVersion"].as_str()?, kind)?;
+        Some(RemovedWorkload {
+            resource: format!("{}/{name}", kind.singular()),
+            namespace: namespace_or(object, &self.previous.record().namespace).to_owned(),
+        })
     }
 
     /// Finds the stripped fields that the chart now drops, and that are not `kept` again. They stay

@@ -23,6 +23,13 @@ pub struct Status {
     update_revision: Option<String>,
 }
 
+impl Status {
+    /// Whether the workload has a controller that has yet to answer this generation.
+    pub fn is_behind(&self, generation: i64) -> bool {
+        self.observed_generation.is_some_and(|observed| observed < generation)
+    }
+}
+
 #[derive(Debug, Deserialize)]
 struct Condition {
     reason: Option<String>,

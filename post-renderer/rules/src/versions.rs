@@ -30,8 +30,16 @@ pub(crate) fn has_version(image: &str) -> bool {
     rank(&Order::default(), image).version.is_some()
 }
 
-/// Whether `live` is the chart's bare tag with a digest.
+/// Whether `live` is the chart's image, or a mirror's copy of it, with a digest added.
 pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
+    let Some(wanted) = parse_image(chart) else { return false };
+    let Some(running) = parse_image(live) else { return false };
+    has_pinned_tag(chart, live)
+        && wanted.repository().is_mirror_ignoring_prefix(running.repository())
+}
+
+/// Whether `live` has the chart's bare tag with a digest, in whichever repository.
+pub(crate) fn has_pinned_tag(chart: &str, live: &str) -> bool {
     let Some(chart) = parse_image(chart) else { return false };
     let Some(live) = parse_image(live) else { return false };
     chart.digest().is_none()
@@ -39,7 +47,8 @@ pub(crate) fn is_pinned(chart: &str, live: &str) -> bool {
         && live.tag() == Some(chart.tag().unwrap_or("latest"))
 }
 
-/// Whether two images are the same, but for a digest that only one of them has.
+/// Whether two images are the same, but for a digest that only one of them has. With such a
+/// digest, a mirror's copy counts as the same too.
 pub fn is_same_version(left: &str, right: &str) -> bool {
     left == right || is_pinned(left, right) || is_pinned(right, left)
 }

@@ -87,6 +87,8 @@ pub struct LiveWorkload {
     replicas: Option<i64>,
     pub(crate) is_being_deleted: bool,
     pub(crate) rollout: Rollout,
+    /// Whether its controller has yet to write a status for the last change.
+    pub(crate) awaits_controller: bool,
     containers: Vec<belay_workload::LiveContainer>,
     prefix: AnnotationPrefix,
     /// Kept so that `--fields all` needs no second GET.
@@ -182,18 +184,15 @@ pub(super) fn parse(
     OwnershipError::check(&managed_fields)?;
 
     let pod = object.spec.pod().ok_or(InvalidResponse::Missing("pod template"))?;
+    let status = object.status.unwrap_or_default();
     Ok(LiveWorkload {
         kind: key.kind,
         annotations: annotations.unwrap_or_default(),
         ownership: managed_fields,
         replicas: object.spec.replicas.map(i64::from),
         is_being_deleted: deletion_timestamp.is_some(),
-        rollout: Rollout::of(
-            key.kind,
-            generation,
-            &object.spec,
-            &object.status.unwrap_or_default(),
-        ),
+        rollout: Rollout::of(key.kind, generation, &object.spec, &status),
+        awaits_controller: status.is_behind(generation),
         containers: pod.containers(),
         prefix: prefix.clone(),
         response: None,

@@ -4,9 +4,12 @@
 //! the version that runs now. Edits of `managedFields` lend an image to that rollback, or let Helm
 //! change or remove what another field manager owns.
 
+use std::time::Duration;
+
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{FetchError, handover, loan::Ledger};
 use serde_json::Value;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     cluster::{Cluster, WorkloadKey, concurrently},
@@ -21,6 +24,8 @@ use crate::{
 
 /// How often a failed edit of `managedFields` is tried again although the workload has not changed.
 const HANDOVER_RETRIES: usize = 2;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn carry_out(
     run: &Run<'_>,
@@ -59,7 +64,28 @@ pub(super) fn carry_out(
     for write in writes.iter().filter(|write| !write.parts.is_empty()) {
         runtime.block_on(hand_over(run, cluster, write, report))?;
     }
+
+    if run.settings.force_replace {
+        runtime.block_on(wait_for_controllers(run, cluster, &marked));
+    }
     Ok(())
+}
+
+/// Waits until the controllers have answered the marks.
+///
+/// A new annotation raises a Deployment's generation, so its controller writes a new status. To
+/// replace an object, Helm reads its version and then writes it, and fails if that status falls in
+/// between. If no answer comes, the upgrade goes on, because it may well succeed.
+async fn wait_for_controllers(run: &Run<'_>, cluster: &Cluster, marked: &[&WorkloadKey]) {
+    let cli = &run.context.cli;
+    let waits = marked.iter().map(async |key| {
+        while let Ok(Some(live)) = cluster.read_workload(key, &cli.annotation_prefix).await
+            && live.awaits_controller
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    });
+    let _ = timeout(cli.timeout / 5, concurrently(waits)).await;
 }
 
 /// Writes the annotation `helm-upgrade`. A failure is only a warning, except with `--strict`.

@@ -6,7 +6,7 @@ use rstest::rstest;
 
 use crate::{
     act::applies,
-    case::{Case, DAY, HOUR, at, image},
+    case::{Case, DAY, HOUR, at, digest, image},
 };
 
 use self::Event::{Accept, Helm, Replace, Strip, Update, Upgrade, Wait};
@@ -115,6 +115,51 @@ fn undoing_an_upgrade_leaves_the_version_that_ran_before_it(
         let blocks: Vec<_> = case.status().blocked.iter().map(|block| block.from.clone()).collect();
         assert_eq!(blocks, Vec::from_iter(blocked));
     }
+}
+
+/// Belay has deployed 1.1.0 with or without a digest, and an upgrade moves it to `repository`.
+#[rstest]
+fn undoing_a_move_to_another_registry_restores_the_image_that_ran(
+    #[values("1.1.0", "1.1.0@DIGEST")] version: &str,
+    #[values("new.example/acme/web", "new.example/copies/acme/web")] repository: &str,
+    #[values(false, true)] has_failed: bool,
+    #[values("without an image", "with that image", "with an older one")] revision: &str,
+) {
+    let version = version.replace("DIGEST", &digest('c'));
+    let earlier = image(&version);
+    let moved = format!("{repository}:1.1.0");
+    let mut case = Case::moved(120, Some(60));
+    play(&mut case, &[Accept("2.0.0")]);
+    let mut mark =
+        UpgradeMark::parse(&case.workload().annotations["belay.dev/helm-upgrade"]).unwrap();
+    mark.accepted = [moved.clone()].into();
+    mark.start.as_mut().unwrap().keeps = [earlier.clone()].into();
+    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_annotation());
+
+    case.write("helm", true, &moved);
+    if has_failed {
+        case.hang();
+    }
+    case.work(800);
+    assert_eq!(case.live(), moved);
+
+    match revision {
+        "without an image" => {
+            case.workload().containers[0].owners.clear();
+            case.workload().applied.unreturned_image = Some(earlier.clone());
+        }
+        "with that image" => case.write("helm", true, &earlier),
+        _ => case.write("helm", true, &image("1.0.0")),
+    }
+
+    for seconds in [10, DAY] {
+        case.work(seconds);
+        assert_eq!(case.live(), earlier);
+        assert_eq!(case.status().blocked, []);
+    }
+    case.publish("v1.2.0");
+    case.work(100);
+    assert!(case.live().starts_with(&image("1.2.0")), "{}", case.live());
 }
 
 #[test]

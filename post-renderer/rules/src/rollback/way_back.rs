@@ -2,37 +2,62 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::shell::quote;
-use belay_workload::{loan::BORROWER, order::Order};
+use belay_api::{Open, Release, gates::Verdict, shell::quote};
+use belay_workload::{ContainerName, loan::BORROWER, order::Order};
 
+use super::{Danger, Removal, RemovedWorkload};
 use crate::{ImageQuestion, Settings, kept::is_higher, record::Record, tag_of};
 
-/// A running image that an accepted one replaces.
+/// A running image that an accepted one replaces, or has replaced in a failed upgrade.
 #[derive(Debug)]
 pub struct ReplacedImage<'a> {
     pub question: ImageQuestion<'a>,
-    pub live: &'a str,
+    /// The image to return to. After a failed upgrade, only the Releases show it.
+    pub earlier: Option<&'a str>,
+    /// The image that runs after this upgrade.
+    pub next: &'a str,
     pub target: Option<String>,
     pub group: Option<&'a str>,
     pub order: &'a Order,
 }
 
 impl ReplacedImage<'_> {
-    /// The arguments of kubectl with which the operator brings the running version back. It does
+    /// The arguments of kubectl with which the operator brings the earlier version back. It does
     /// that only for a lower version.
     fn rollback(&self) -> Option<String> {
-        if !is_higher(self.order, self.question.chart_image?, self.live) {
+        let target = quote(self.target.as_ref()?);
+        let Some(earlier) = self.earlier else {
+            // The operator then chooses the last healthy version itself.
+            return Some(format!("release rollback {target} --wait"));
+        };
+
+        if !is_higher(self.order, self.next, earlier) {
             return None;
         }
-        let target = quote(self.target.as_ref()?);
-        Some(format!("release rollback {target} --to {} --wait", quote(&tag_of(self.live)?)))
+        Some(format!("release rollback {target} --to {} --wait", quote(&tag_of(earlier)?)))
     }
 
-    fn set_image(&self) -> String {
+    fn set_image(&self) -> Option<String> {
         let ImageQuestion { kind, name, container, .. } = self.question;
         let workload = format!("{}/{name}", kind.to_lowercase());
-        format!("set image {} {}", quote(&workload), quote(&format!("{container}={}", self.live)))
+        let assignment = format!("{container}={}", self.earlier?);
+        Some(format!("set image {} {}", quote(&workload), quote(&assignment)))
     }
+}
+
+/// The container's image in the Release that was last healthy.
+pub fn last_healthy_image<'r>(
+    releases: &'r [Release],
+    container: &ContainerName,
+) -> Option<&'r str> {
+    let statuses = releases.iter().filter_map(|release| release.status.as_ref());
+    let (status, _) = statuses
+        .flat_map(|status| status.activations.iter().map(move |run| (status, run)))
+        .filter(|(_, run)| run.verdict.as_ref().and_then(Open::known) == Some(Verdict::Healthy))
+        .max_by_key(|(_, run)| run.start_time.0)?;
+
+    let image = status.images.iter().find(|image| image.container == container.to_string())?;
+    Some(&image.asked)
 }
 
 /// Says how to return to a revision from which fields were stripped.
@@ -44,11 +69,29 @@ pub fn how_to_go_back(
     replaced: &[ReplacedImage<'_>],
     settings: &Settings,
 ) -> String {
-    if replaced.is_empty() {
-        let revision = describe_revision(record, settings);
-        return format!("to go back, do not use `helm rollback`: upgrade with belay to {revision}");
+    let mut commands = commands_to_return(replaced, settings);
+    if commands.is_empty() {
+        return how_to_go_back_by_upgrade(record, replaced, settings);
     }
 
+    commands.push(helm_rollback(record, settings));
+    format!("to go back, run `{}`", commands.join(" && "))
+}
+
+/// Like [`how_to_go_back`], where Helm would have to create a container without an image.
+pub fn how_to_go_back_by_upgrade(
+    record: &Record,
+    replaced: &[ReplacedImage<'_>],
+    settings: &Settings,
+) -> String {
+    let commands = commands_to_return(replaced, settings).join(" && ");
+    let first = if commands.is_empty() { String::new() } else { format!("run `{commands}`, and ") };
+    let revision = describe_revision(record, settings);
+    format!("to go back, do not use `helm rollback`: {first}upgrade with belay to {revision}")
+}
+
+/// The commands that bring the earlier images back.
+fn commands_to_return(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Vec<String> {
     let mut commands = Vec::new();
     let mut rolled_back = BTreeSet::new();
     for image in replaced {
@@ -59,12 +102,11 @@ pub fn how_to_go_back(
         if rollback.is_some() && !rolled_back.insert(covered) {
             continue;
         }
-        let arguments = rollback.unwrap_or_else(|| image.set_image());
+        let Some(arguments) = rollback.or_else(|| image.set_image()) else { continue };
         commands
             .push(settings.cluster_flags.kubectl(format!("{arguments} -n {}", quote(namespace))));
     }
-    commands.push(helm_rollback(record, settings));
-    format!("to go back, run `{}`", commands.join(" && "))
+    commands
 }
 
 /// Says who restores the lent images that accepted ones replace, if Helm undoes the upgrade. The
@@ -74,25 +116,74 @@ pub fn how_to_restore(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Op
         return None;
     }
 
-    let commands = replaced.iter().map(|image| {
+    let commands = replaced.iter().filter_map(|image| {
         let namespace = quote(image.question.namespace);
-        let arguments = format!("{} --field-manager={BORROWER} -n {namespace}", image.set_image());
-        settings.cluster_flags.kubectl(arguments)
+        let arguments = format!("{} --field-manager={BORROWER} -n {namespace}", image.set_image()?);
+        Some(settings.cluster_flags.kubectl(arguments))
     });
     Some(format!(
         "if Helm undoes this upgrade, Belay's operator restores the version that runs now. If the \
-         operator is down, or is 0.5.0 or older, then run `{}`",
+         operator is down, is 0.5.0 or older, or its writeNamespaces leaves this namespace out, \
+         then run `{}`. If a Deployment's progress deadline comes before Helm's --timeout, Helm \
+         may report that its rollback has failed although the version returns. Do not roll back \
+         again in that case. A shorter --timeout avoids that error",
         commands.collect::<Vec<_>>().join(" && ")
     ))
 }
 
-/// Says how to give Helm a revision without stripped fields, to which it can always return.
-pub fn how_to_prepare(record: &Record, settings: &Settings) -> String {
+/// Says how to make an upgrade that is refused for these dangers, so that Helm can undo it.
+/// `way_back` says how to undo it once it has succeeded.
+pub fn how_to_prepare(
+    record: &Record,
+    dangers: &[Danger],
+    way_back: &str,
+    settings: &Settings,
+) -> String {
+    // Both shortcuts leave images stripped, so they need an upgrade in which that is safe.
+    let only_removes =
+        settings.may_strip() && dangers.iter().all(|danger| danger.removal.is_some());
+    let mut workloads = Vec::new();
+    for danger in dangers {
+        if let Some(Removal::Workload(workload)) = &danger.removal {
+            workloads.push(workload.clone());
+        }
+    }
+
+    if only_removes && workloads.len() == dangers.len() {
+        return format!(
+            "Run `{}`, and then the same upgrade again. {}. If the old workload must not run \
+             beside the new chart, take the way with two upgrades in Belay's \
+             docs/guide/post-renderer.md#removing-or-renaming-a-workload",
+            for_each(&workloads, "annotate", " helm.sh/resource-policy=keep", settings),
+            how_to_delete(&workloads, way_back, settings),
+        );
+    }
+
+    let option = if only_removes { ", with `--post-renderer-args=--mode=strip`" } else { "" };
     format!(
         "First upgrade once without this change: with Helm 4, belay and \
-         `--post-renderer-args=--mode=preserve`, to {}. Then run this upgrade again",
+         `--post-renderer-args=--mode=preserve`, to {}. Then run this upgrade again{option}",
         describe_revision(record, settings)
     )
+}
+
+/// Says how to remove workloads that Helm leaves in place although the chart has dropped them.
+pub fn how_to_delete(workloads: &[RemovedWorkload], way_back: &str, settings: &Settings) -> String {
+    format!(
+        "Helm keeps a workload that has helm.sh/resource-policy=keep. To remove it, run `{}` as \
+         soon as the upgrade has succeeded. Until then it goes on running, without the ConfigMaps \
+         that Helm removes. Afterwards, {way_back}",
+        for_each(workloads, "delete", "", settings)
+    )
+}
+
+/// Joins one command of kubectl for each workload.
+fn for_each(workloads: &[RemovedWorkload], verb: &str, rest: &str, settings: &Settings) -> String {
+    let commands = workloads.iter().map(|RemovedWorkload { resource, namespace }| {
+        let arguments = format!("{verb} {} -n {}{rest}", quote(resource), quote(namespace));
+        settings.cluster_flags.kubectl(arguments)
+    });
+    commands.collect::<Vec<_>>().join(" && ")
 }
 
 fn describe_revision(record: &Record, settings: &Settings) -> String {

@@ -89,8 +89,8 @@ fn compare(
     let ObjectRef { kind, name, .. } = ObjectRef::from_object(live, "");
     let parsed: ImageRef = running.parse().ok()?;
     let sentence = format!(
-        "{workload} starts with the chart's {chart}, but {kind} {name}, which this upgrade \
-         deletes, runs {running}. To keep that version, set the image's tag to {} in your values",
+        "{workload} starts with the chart's {chart}, but {kind} {name}, which the chart \
+         drops, runs {running}. To keep that version, set the image's tag to {} in your values",
         quote(parsed.tag()?)
     );
     // With `--accept-image`, the user has asked for the chart's version.

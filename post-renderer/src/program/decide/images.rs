@@ -24,6 +24,11 @@ use crate::{
     scan::Container,
 };
 
+const PRESERVING_HINT: &str = "belay goes on writing running images into Helm's revisions, \
+    because the deployed one has them. So each update by Belay shows up as a change in helm-diff, \
+    and undoing the upgrade after an update starts the older image for a moment. To end that, \
+    upgrade once with `--post-renderer-args=--mode=strip`";
+
 /// A workload, with one verdict for each of its rendered containers.
 pub(crate) struct PodVerdicts<'a> {
     pub(crate) workload: &'a Workload<'a>,
@@ -80,7 +85,6 @@ pub(super) fn decide<'a>(
             let order = related.order_of(workload);
             let mut pod =
                 PodVerdicts { workload, order, verdicts: verdicts.collect(), is_recreated: false };
-            go_on_preserving(run, &mut pod);
             restore_deleted_version(run, related, &mut pod, report);
             pods.push(pod);
         }
@@ -101,30 +105,40 @@ pub(super) fn decide<'a>(
     if run.settings.accept_image.is_given() {
         accept::apply(run, related, &mut pods, report)?;
     }
+    go_on_preserving(run, &mut pods, report);
     Ok(pods)
 }
 
 /// Version 0.4.0 preserved the images of a chart with a hook, so its automatic rollbacks could undo
 /// any upgrade. With a stripped revision, `belay` would begin to refuse some of those upgrades.
-fn go_on_preserving(run: &Run<'_>, pod: &mut PodVerdicts<'_>) {
+fn go_on_preserving(run: &Run<'_>, pods: &mut [PodVerdicts<'_>], report: &mut Report) {
+    // A preview such as helm-diff's does not show the flags of its upgrade. If it stripped what
+    // that upgrade preserves, it would show a difference for ever.
+    let is_preview = !run.context.is_writing();
     let applies = run.settings.mode == Mode::Auto
         && run.hooks.harmless.is_some()
-        && run.context.may_roll_back_on_failure();
+        && (run.context.may_roll_back_on_failure() || is_preview);
     if !applies {
         return;
     }
 
-    let workload = pod.workload;
-    let Ok(deployed) = &workload.previous else { return };
-    for (container, verdict) in pod.containers_mut() {
-        let path = workload.scanned.kind.image_path(&container.full_name());
-        if let ImageDecision::Strip { image } = &verdict.decision
-            && deployed.has_preserved(&path, image)
-        {
-            let decision = ImageDecision::Preserve { image: image.clone() };
-            let reason = "as in the deployed revision; --mode=strip ends that";
-            let preserved = ImageVerdict::new(&workload.question(container), decision, reason);
-            *verdict = ImageVerdict { warnings: mem::take(&mut verdict.warnings), ..preserved };
+    for pod in pods {
+        let workload = pod.workload;
+        let Ok(deployed) = &workload.previous else { continue };
+        for (container, verdict) in pod.containers_mut() {
+            let path = workload.scanned.kind.image_path(&container.full_name());
+            if let ImageDecision::Strip { image } = &verdict.decision
+                && deployed.has_preserved(&path, image)
+            {
+                let decision = ImageDecision::Preserve { image: image.clone() };
+                let reason = "as in the deployed revision; --mode=strip ends that";
+                let preserved = ImageVerdict::new(&workload.question(container), decision, reason);
+                *verdict = ImageVerdict { warnings: mem::take(&mut verdict.warnings), ..preserved };
+
+                if run.context.is_deploying() && run.context.may_roll_back_on_failure() {
+                    report.hint([PRESERVING_HINT.to_owned()]);
+                }
+            }
         }
     }
 }

@@ -121,8 +121,8 @@ impl<'a> RelatedObjects<'a> {
     }
 
     /// Reads the Releases that say which version a deleted workload ran, whether a tag of the chart
-    /// has been healthy, and what a chosen tag counts as. An upgrade that changes no tag usually
-    /// needs none.
+    /// has been healthy, what a chosen tag counts as, and what ran before a failed upgrade. An
+    /// upgrade that changes no tag usually needs none.
     fn read_releases(&mut self, run: &Run<'_>, reader: &Reader, report: &mut Report) {
         let (workloads, targets): (Vec<_>, Vec<_>) = run
             .non_hook_workloads()
@@ -131,6 +131,7 @@ impl<'a> RelatedObjects<'a> {
                     || self.is_behind_chart(workload)
                     || has_changed_tag(run, workload)
                     || may_run_chosen_tag(workload)
+                    || may_run_failed_upgrade(workload)
             })
             .filter_map(|workload| Some((workload, workload.target_key()?)))
             .unzip();
@@ -150,8 +151,8 @@ impl<'a> RelatedObjects<'a> {
                 }
                 Err(why) if workload.is_missing() && note.is_none() => {
                     note = Some(format!(
-                        "{workload} starts on the chart's image. If a newer version ran before, \
-                         the operator restores it, because belay could not list Releases: {why}"
+                        "{workload} starts on the chart's image, even if a newer version ran \
+                         before, because belay could not list Releases: {why}"
                     ));
                 }
                 // Without Releases, the order of the tags decides.
@@ -303,6 +304,10 @@ impl<'a> RelatedObjects<'a> {
 fn may_run_chosen_tag(workload: &Workload<'_>) -> bool {
     workload.live().is_some_and(|live| live.annotation(AnnotationKey::Deploy).is_some())
         || workload.dropped_containers().any(|live| workload.followed_now.contains(&live.name))
+}
+
+fn may_run_failed_upgrade(workload: &Workload<'_>) -> bool {
+    workload.followed_containers().any(|container| workload.may_run_failed_upgrade(container))
 }
 
 /// Whether the chart has changed a followed image to another one than the live one.

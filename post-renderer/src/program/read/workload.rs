@@ -139,6 +139,14 @@ impl<'a> Workload<'a> {
         live.image_owners(&container.full_name()).iter().all(|owner| is_helm(&owner.manager))
     }
 
+    /// Whether the last upgrade has failed, and the followed container's image may be from it or
+    /// from a failed one before it.
+    pub(crate) fn may_run_failed_upgrade(&self, container: &Container) -> bool {
+        self.revisions.last().is_some_and(|newest| newest.record().has_failed())
+            && self.following(container) != Following::No
+            && self.is_owned_only_by_helm(container)
+    }
+
     /// The image that the chart rendered in the revision that Helm diffs against.
     pub(crate) fn earlier_chart_image(&self, container: &Container) -> Option<&'a str> {
         let path = self.scanned.kind.image_path(&container.full_name());

@@ -39,6 +39,8 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::two_clusters("two-clusters", Major::Four)]
 #[case::ways_back("ways-back", Major::Four)]
 #[case::same_name("same-name", Major::Four)]
+#[case::replaced("replaced", Major::Four)]
+#[case::exhaustive_replaced_with_helm_3("replaced", Major::Three)]
 #[case::dropped("dropped", Major::Four)]
 #[case::dropped_with_helm_3("dropped", Major::Three)]
 #[tokio::test]

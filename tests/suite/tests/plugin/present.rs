@@ -63,7 +63,7 @@ async fn an_annotated_workload_of_another_kind_is_said_not_to_be_followed() -> R
     let repo = |workload: Workload| workload.annotation("belay.dev/repo", "acme/db");
     let set = |name| Workload::stateful_set(name).image("app", "db:1");
     let workloads = [
-        (repo(set("db")), "only if its chart's value `kinds` lists StatefulSet"),
+        (repo(set("db")), "only if `kinds` lists StatefulSet in Belay's values"),
         (repo(Workload::daemon_set("agent").image("app", "db:1")), "does not follow DaemonSets"),
         (repo(Workload::job("report").image("app", "db:1").scheduled()), "`kinds` lists CronJob"),
     ];

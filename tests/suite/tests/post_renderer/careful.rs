@@ -1,7 +1,15 @@
 //! What a pipeline with `--strict` or `--rollback-on-failure` could do with an earlier `belay`, it
-//! still can.
+//! still can. Where it is refused, the printed steps work.
+
+use std::fs;
 
 use anyhow::{Result, ensure};
+use belay_suite::{
+    guide::{bed::Bed, session::top},
+    helms::Major,
+};
+use belay_testkit::cluster::{Options, PrivateCluster};
+use futures::{StreamExt as _, stream};
 use rstest::rstest;
 
 use crate::{
@@ -9,16 +17,17 @@ use crate::{
     story::DEFAULT,
 };
 
-/// The Deployments are paused, so Helm's legacy wait takes them for ready.
-const CHART: &str = r#"{{ $image := print "till:" (.Values.tag | default "1.0.0") }}
+/// Without the value `runs`, the Deployments are paused, and Helm's legacy wait takes them for
+/// ready.
+const CHART: &str = r#"{{ $image := print (.Values.repository | default "till") ":" (.Values.tag | default "1.0.0") }}
 {{ range $name := without (list "till" (.Values.worker | default "mailer") "cache") .Values.removed }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  {{ if not (or $.Values.unfollowed (eq $name "cache")) }}annotations: {belay.dev/repo: acme/till}{{ end }}
+  {{ if not (or $.Values.unfollowed (eq $name "cache")) }}annotations: {belay.dev/repo: acme/web, belay.dev/bake: 1s}{{ end }}
 spec:
-  paused: true
+  paused: {{ not $.Values.runs }}
   replicas: {{ if and $.Values.stopped (eq $name "cache") }}0{{ else }}2{{ end }}
   selector: {matchLabels: {app: {{ $name }}}}
   template:
@@ -100,7 +109,13 @@ async fn what_passed_still_passes(
     release.apply_as_operator("mailer", &["app=till:1.1.0"]).await?;
     release.kubectl(SCALE).await?;
     upgrade(as_then).await?.ok().await?;
-    upgrade(FLAGS[flags]).await?.ok().await?;
+    let usual = upgrade(FLAGS[flags]).await?.run().await?;
+    ensure!(usual.status.success(), "{usual:?}");
+
+    let goes_on_preserving = !as_then.is_empty() && FLAGS[flags].contains("--rollback-on-failure");
+    let hints = alerts(&usual).into_iter().filter(|line| line.contains("--mode=strip"));
+    ensure!(hints.count() == usize::from(goes_on_preserving), "{usual:?}");
+    release.require_empty_diff(&format!("{values} {}", FLAGS[flags])).await?;
 
     let mut wrong = Vec::new();
     for (signs, change) in CHANGES {
@@ -118,5 +133,30 @@ async fn what_passed_still_passes(
         }
     }
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}
+
+/// Plays `careful.md` for each change, with the real operator.
+#[rstest]
+#[case::refusals(FLAGS[2])]
+#[case::ways_back(FLAGS[0])]
+#[case::exhaustive_without_strict(FLAGS[1])]
+#[tokio::test]
+async fn the_printed_steps_work_and_the_next_release_deploys(#[case] flags: &str) -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = &Bed::installed_in(private.cluster, &[]).await?;
+    let start = &fs::read_to_string(top("tests/suite/tests/guide/stories/start.md"))?;
+    let chart = &format!("```yaml file=all.yaml\n{CHART}```");
+
+    let stories = CHANGES.iter().enumerate().map(async |(row, (_, change))| {
+        let given = format!("```console\n$ pipeline='{flags}' change='{change}'\n```");
+        let parts = [start, chart, &given, include_str!("careful.md")];
+        let played = bed.play_parts(&format!("careful-{row}"), &parts, Major::Four, "").await;
+        played.err().map(|error| format!("{change}: {error:#}"))
+    });
+    let errors: Vec<_> = stream::iter(stories).buffer_unordered(4).collect().await;
+
+    let wrong: Vec<_> = errors.into_iter().flatten().collect();
+    ensure!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), bed.trouble());
     Ok(())
 }

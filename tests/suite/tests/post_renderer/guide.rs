@@ -25,7 +25,8 @@ use belay_suite::guide::{
 async fn the_commands_of_the_guide_do_what_it_shows(#[case] major: Major) -> Result<()> {
     let cluster = Cluster::shared().await?;
     let namespace = cluster.namespace("shop").await?;
-    let text = fs::read_to_string(top("docs/guide/post-renderer.md"))?;
+    let mut text = fs::read_to_string(top("docs/guide/post-renderer.md"))?;
+    text += &fs::read_to_string(top("tests/suite/tests/guide/after/post-renderer.md"))?;
     let page = Page::read(&text.replace("shop", &namespace), major)?;
     ensure!(page.for_each_helm && page.not_run.is_empty(), "the page is not what is tested here");
     let folder = tempfile::tempdir()?;

@@ -1,4 +1,4 @@
-//! `belay` edits `managedFields` while controllers write to the same workload.
+//! `belay` writes to a workload while controllers write to it too.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -79,5 +79,47 @@ async fn an_upgrade_stops_only_if_the_patch_fails_on_an_unchanged_workload(
     }
     let patches = server.heads().iter().filter(|head| is_handover(head)).count();
     assert_eq!(patches, expected_patches, "{}", ended.report());
+    Ok(())
+}
+
+/// The controller's answer to the mark shows in the third read after it.
+#[rstest]
+#[case::helm_replaces("--force-replace", 3)]
+#[case::helm_patches("--wait", 0)]
+#[tokio::test]
+async fn a_replacement_waits_until_the_controller_has_answered(
+    #[case] flag: &str,
+    #[case] expected_reads: usize,
+) -> Result<()> {
+    let requests_since_mark = AtomicUsize::new(0);
+    let server = FakeServer::start(move |head| {
+        if !head.contains("/deployments/web") {
+            return Answer::json("200 OK", &json!({ "kind": "SecretList", "items": [] }));
+        }
+        if head.starts_with("PATCH") || requests_since_mark.load(Ordering::Relaxed) > 0 {
+            requests_since_mark.fetch_add(1, Ordering::Relaxed);
+        }
+
+        let requests = requests_since_mark.load(Ordering::Relaxed);
+        let mut workload = live("shop", WEB, LIVE);
+        workload["metadata"]["annotations"]["belay.dev/repo"] = json!("acme/web");
+        workload["metadata"]["generation"] = json!(if requests > 0 { 2 } else { 1 });
+        workload["status"] = json!({ "observedGeneration": if requests > 3 { 2 } else { 1 } });
+        let headers = ["Content-Type: application/json", "Date: Thu, 01 Jan 2026 00:00:00 GMT"];
+        Answer::whole("200 OK", &headers, workload.to_string())
+    })
+    .await?;
+    let followed = "  name: web\n  annotations: {belay.dev/repo: acme/web}\n";
+    let belay = Belay::in_upgrade()
+        .await?
+        .args(["--server-side=false", flag, "-n", "shop", "--kube-apiserver", &server.url()])
+        .env("BELAY_TIMEOUT", "50s");
+
+    let ended = belay.input(marked_manifest().replace("  name: web\n", followed)).run().await?;
+
+    ended.passed();
+    let heads = server.heads();
+    let reads = heads.iter().rev().position(|head| head.starts_with("PATCH"));
+    assert_eq!(reads, Some(expected_reads), "{}", ended.report());
     Ok(())
 }

@@ -1,8 +1,12 @@
 //! A Helm release whose chart a test rewrites between upgrades.
 
-use std::{collections::BTreeMap, fs, future::pending};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    future::pending,
+};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use belay_components::Binary;
 use belay_ownership::{FieldPath, Ownership};
 use belay_suite::helms::{Major, OPERATOR, WEB};
@@ -108,6 +112,29 @@ impl Release {
         // Downloading the schemas takes most of an upgrade's time.
         let tool = self.helm(&["upgrade", "--install", "--disable-openapi-validation"]).await?;
         Ok(tool.arg(self.chart.path()).args(side).args(flags.split_whitespace()))
+    }
+
+    /// Fails if helm-diff would show a change. Like it, this compares the text of each document,
+    /// and gives the preview only some of the upgrade's `flags`.
+    pub(crate) async fn require_empty_diff(&self, flags: &str) -> Result<()> {
+        let passed_on = flags.split_whitespace().filter(|flag| {
+            flag.starts_with("--post-renderer-args")
+                || flag.starts_with("--set")
+                || ["--no-hooks", "--take-ownership"].contains(flag)
+        });
+        let template = self.helm(&["template", "--is-upgrade", "--dry-run=server"]).await?;
+        let template = template.arg(self.chart.path()).arg("--disable-openapi-validation");
+        let preview = template.arg("--post-renderer=belay").args(passed_on).ok().await?;
+        let stored = self.helm(&["get", "manifest"]).await?.ok().await?;
+
+        let [preview, stored] = [&preview, &stored].map(|manifest| {
+            let documents = manifest.trim_start_matches("---").split("\n---").map(str::trim);
+            documents.filter(|text| !text.contains("helm.sh/hook")).collect::<BTreeSet<_>>()
+        });
+        let only_previewed: Vec<_> = preview.difference(&stored).collect();
+        let only_stored: Vec<_> = stored.difference(&preview).collect();
+        ensure!(preview == stored, "the preview has {only_previewed:#?} for {only_stored:#?}");
+        Ok(())
     }
 
     /// Runs Helm, and does `work` in the place of [`HOOK`].

@@ -16,10 +16,10 @@ use jiff::SignedDuration;
 
 use crate::{
     block::Block,
-    history::{activations, is_same, is_written_by_other, name, open_activation, tag},
+    history::{activations, images, is_same, is_written_by_other, name, open_activation, tag},
     plan::{
         Step,
-        common::objects::{annotate_release, write_block},
+        common::objects::{annotate_release, update_release, write_block},
         findings::Findings,
         target_view::Target,
     },
@@ -34,7 +34,7 @@ const MAX_SAVED_BYTES: usize = 32 * 1024;
 pub(super) fn maintain(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let mark = target.upgrade_mark()?;
     close_guard(target, mark, findings);
-    save(target, mark).or_else(|| end_block_of_undone_upgrade(target))
+    save(target, mark).or_else(|| undo_move(target)).or_else(|| end_block_of_undone_upgrade(target))
 }
 
 /// Saves the mark on a Release, because `--force` replaces the workload and all its annotations.
@@ -89,6 +89,23 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
     let closed = UpgradeMark { unguarded: BTreeSet::new(), ..mark.clone() };
     let change = [(AnnotationKey::HelmUpgrade, Some(closed.to_annotation()))];
     findings.write_when_idle(Step::annotate(target.workload, target.operator, &change));
+}
+
+/// Gives a Release its images back once Helm has undone their move to another registry. A version
+/// has only one Release, so the move had replaced them there, and left nothing to return to.
+fn undo_move(target: &Target<'_>) -> Option<Step> {
+    let moved = target.releases().find(|release| {
+        images(release).iter().any(|image| target.image_before_undone_move(&image.asked).is_some())
+    })?;
+
+    update_release(moved, |status| {
+        for image in &mut status.images {
+            if let Some(earlier) = target.image_before_undone_move(&image.asked) {
+                earlier.clone_into(&mut image.asked);
+                image.stored = Some(earlier.to_owned());
+            }
+        }
+    })
 }
 
 /// Ends the block of an upgrade that was undone. Accepting a lower version had blocked the one that

@@ -63,10 +63,12 @@ pub(super) fn build_intent(
         return Err(ApplyObstacle::GitOps(manager.to_owned()));
     }
 
-    let mismatch = change
-        .images
-        .iter()
-        .find(|intended| !target.is_of_repository(&intended.container, &intended.image));
+    // An image that was lent to Helm may return even if Helm has left another repository's.
+    let lent = target.workload.applied.unreturned_image.as_ref();
+    let mismatch = change.images.iter().find(|intended| {
+        Some(&intended.image) != lent
+            && !target.is_of_repository(&intended.container, &intended.image)
+    });
     if let Some(other) = mismatch {
         let message = format!("{} is not of the target's repository", other.image);
         return Err(ApplyObstacle::OtherRepository(message));

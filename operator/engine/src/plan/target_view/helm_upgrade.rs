@@ -20,6 +20,7 @@ use super::{Target, images::repository_of};
 use crate::{
     annotations::is_helm,
     history::{Began, activations, images, is_same, last_activation, open_activation},
+    image::ImageRef,
     observed::WorkloadFacts,
 };
 
@@ -161,6 +162,29 @@ impl<'a> Target<'a> {
             return None;
         }
         self.ran_before_upgrade(mark, mark.time()).filter(|kept| !self.history.is_active(kept))
+    }
+
+    /// The image that ran before the last upgrade, if that upgrade only moved it to the registry of
+    /// `accepted`, and Helm has undone that.
+    ///
+    /// Anybody who may write a Release can forge a saved mark, so the workload itself must show the
+    /// earlier repository.
+    pub(crate) fn image_before_undone_move(&self, accepted: &str) -> Option<&str> {
+        let mark = self.upgrade_mark().filter(|mark| mark.accepted.contains(accepted))?;
+        let moved: ImageRef = accepted.parse().ok()?;
+        let lent = self.workload.applied.unreturned_image.as_deref();
+        let written = self.images_by_helm().map(|owned| owned.image);
+        let restored: Vec<_> = written.chain(lent).filter_map(repository_of).collect();
+
+        let mut kept = mark.start.as_ref()?.keeps.iter().map(String::as_str);
+        kept.find(|image| {
+            image.parse::<ImageRef>().is_ok_and(|earlier| {
+                earlier.tag() == moved.tag()
+                    && earlier.repository() != moved.repository()
+                    && earlier.repository().is_mirror_ignoring_prefix(moved.repository())
+                    && restored.contains(earlier.repository())
+            })
+        })
     }
 
     /// Whether a followed container runs an image that a person has accepted for this upgrade.

@@ -13,9 +13,10 @@ use belay_render_rules::{
     ApplyMode,
     history::{History, PreviousObject},
     hooks::is_hook,
+    kept::is_same_version,
     record::Record,
     review::skew::Advice,
-    rollback::{self, Danger, LeftBehind, ReplacedImage, StaleRevision, Upgrade},
+    rollback::{self, Danger, LeftBehind, RemovedWorkload, ReplacedImage, StaleRevision, Upgrade},
 };
 use memchr::memmem::Finder;
 
@@ -141,6 +142,7 @@ impl RollbackCheck<'_> {
         stripped: &[PreviousObject<'_>],
         report: &mut Report,
     ) -> Vec<AvoidedFailure> {
+        let settings = &self.run.settings;
         let mut avoided = Vec::new();
         let mut replaced = Vec::new();
         for &previous in stripped {
@@ -149,25 +151,57 @@ impl RollbackCheck<'_> {
                 && !pod.accepted_but_stripped(self.run, previous).is_empty()
                 && !self.lent_images(previous).is_empty()
             {
-                replaced.extend(replaced_images(pod));
+                replaced.extend(self.replaced_images(pod));
+                let record = previous.record();
+                let way_back =
+                    rollback::how_to_go_back(record, &self.all_replaced_images(), settings);
                 avoided.push(AvoidedFailure {
                     workload: workload.clone(),
-                    advice: self.describe_failure_with_accepted_image(previous.record()),
+                    advice: describe_failure_with_accepted_image(record, &way_back),
                     stops_upgrade: self.rolls_back_on_failure(),
                 });
             }
         }
 
-        report.hint(rollback::how_to_restore(&replaced, &self.run.settings));
+        report.hint(rollback::how_to_restore(&replaced, settings));
         avoided
     }
 
-    /// There is no safer way to apply an accepted image, so `--strict` must not refuse it.
-    fn describe_failure_with_accepted_image(&self, record: &Record) -> Advice {
-        let replaced: Vec<_> = self.decisions.pods.iter().flat_map(replaced_images).collect();
-        let advice = rollback::how_to_go_back(record, &replaced, &self.run.settings);
-        let sentence = format!("a rollback to revision {} may fail; {advice}", record.revision);
-        Advice { is_harmful: false, sentence }
+    /// The images that accepted ones replace in this upgrade, or have replaced in a failed one.
+    fn replaced_images<'p>(&'p self, pod: &'p PodVerdicts<'_>) -> Vec<ReplacedImage<'p>> {
+        let workload = pod.workload;
+        let mut replaced = Vec::new();
+        for (container, verdict) in pod.containers() {
+            let Some(live) = workload.live_image(container) else { continue };
+            let next = verdict.decision.image().or(container.image.as_deref()).unwrap_or(live);
+            let earlier = if workload.may_run_failed_upgrade(container) {
+                let releases = self.related.releases_of(workload);
+                rollback::last_healthy_image(releases, &container.full_name())
+            } else {
+                Some(live)
+            };
+
+            let is_replaced = if verdict.is_accepted {
+                earlier != Some(next)
+            } else {
+                earlier.is_some_and(|earlier| !is_same_version(earlier, live))
+            };
+            if is_replaced {
+                replaced.push(ReplacedImage {
+                    question: workload.question(container),
+                    earlier,
+                    next,
+                    target: workload.target_name(),
+                    group: workload.upcoming_annotation(AnnotationKey::Group),
+                    order: &pod.order,
+                });
+            }
+        }
+        replaced
+    }
+
+    fn all_replaced_images(&self) -> Vec<ReplacedImage<'_>> {
+        self.decisions.pods.iter().flat_map(|pod| self.replaced_images(pod)).collect()
     }
 
     /// Whether Helm rolls back by itself if the upgrade fails.
@@ -225,7 +259,7 @@ impl RollbackCheck<'_> {
         let rolls_back_on_failure = self.rolls_back_on_failure();
 
         let mut dangers = Vec::new();
-        let mut has_reported = false;
+        let mut kept_by_hand = Vec::new();
         for (&previous, live) in
             stripped.iter().zip(self.reader.read_objects(observed, &references))
         {
@@ -253,36 +287,63 @@ impl RollbackCheck<'_> {
 
             match upgrade.find_danger(settings) {
                 Some(danger) if danger.is_only_a_count => report.hint([danger.sentence]),
-                Some(danger) if danger.is_certain && !danger.is_older && rolls_back_on_failure => {
-                    dangers.push(danger.sentence);
-                }
-                Some(danger) => {
-                    report.advise(self.describe_danger(&danger, previous.record()));
-                    has_reported = true;
-                }
-                None => {}
+                danger => dangers.extend(danger),
+            }
+            if rolls_back_on_failure {
+                kept_by_hand.extend(upgrade.find_kept_workload());
             }
         }
 
-        if let Some(first) = stripped.first()
-            && !dangers.is_empty()
-        {
-            let advice = rollback::how_to_prepare(first.record(), settings);
-            return Err(RunError::RollbackWouldFail { dangers, advice });
-        }
-        Ok(has_reported)
+        let Some(first) = stripped.first() else { return Ok(false) };
+        self.report_dangers(first.record(), dangers, &kept_by_hand, report)
     }
 
-    fn describe_danger(&self, danger: &Danger, record: &Record) -> Advice {
-        let mut verdicts = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
-        if verdicts.any(|verdict| verdict.is_accepted) {
-            return self.describe_failure_with_accepted_image(record);
+    /// Refuses the upgrade, or names another way back than a rollback to `record`. Returns whether
+    /// it has named one.
+    fn report_dangers(
+        &self,
+        record: &Record,
+        dangers: Vec<Danger>,
+        kept_by_hand: &[RemovedWorkload],
+        report: &mut Report,
+    ) -> Result<bool, RunError> {
+        let settings = &self.run.settings;
+        let replaced = self.all_replaced_images();
+        let removes =
+            !kept_by_hand.is_empty() || dangers.iter().any(|danger| danger.removal.is_some());
+        let way_back = if removes {
+            rollback::how_to_go_back_by_upgrade(record, &replaced, settings)
+        } else {
+            rollback::how_to_go_back(record, &replaced, settings)
+        };
+
+        let (refused, others): (Vec<_>, Vec<_>) = dangers.into_iter().partition(|danger| {
+            danger.is_certain && !danger.is_older && self.rolls_back_on_failure()
+        });
+        for danger in &others {
+            report.advise(self.describe_danger(danger, record, &way_back));
+        }
+        if !refused.is_empty() {
+            let advice = rollback::how_to_prepare(record, &refused, &way_back, settings);
+            let dangers = refused.into_iter().map(|danger| danger.sentence).collect();
+            return Err(RunError::RollbackWouldFail { dangers, advice });
         }
 
-        let advice = rollback::how_to_go_back(record, &[], &self.run.settings);
+        if !kept_by_hand.is_empty() {
+            report.hint([rollback::how_to_delete(kept_by_hand, &way_back, settings)]);
+        }
+        Ok(!others.is_empty())
+    }
+
+    fn describe_danger(&self, danger: &Danger, record: &Record, way_back: &str) -> Advice {
+        let mut verdicts = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
+        if verdicts.any(|verdict| verdict.is_accepted) {
+            return describe_failure_with_accepted_image(record, way_back);
+        }
+
         Advice {
             is_harmful: !danger.is_older && self.run.context.may_roll_back_on_failure(),
-            sentence: format!("{}; {advice}", danger.sentence),
+            sentence: format!("{}; {way_back}", danger.sentence),
         }
     }
 
@@ -297,20 +358,10 @@ impl RollbackCheck<'_> {
     }
 }
 
-/// The running images that accepted ones replace.
-fn replaced_images<'p>(pod: &'p PodVerdicts<'_>) -> Vec<ReplacedImage<'p>> {
-    let workload = pod.workload;
-    let mut replaced = Vec::new();
-    for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
-        replaced.extend(workload.live_image(container).map(|live| ReplacedImage {
-            question: workload.question(container),
-            live,
-            target: workload.target_name(),
-            group: workload.upcoming_annotation(AnnotationKey::Group),
-            order: &pod.order,
-        }));
-    }
-    replaced
+/// There is no safer way to apply an accepted image, so `--strict` must not refuse it.
+fn describe_failure_with_accepted_image(record: &Record, way_back: &str) -> Advice {
+    let sentence = format!("a rollback to revision {} may fail; {way_back}", record.revision);
+    Advice { is_harmful: false, sentence }
 }
 
 /// Says why a rollback would fail after an upgrade to a chart that renders nothing, if it would.

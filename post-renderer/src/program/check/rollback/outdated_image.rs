@@ -115,7 +115,8 @@ impl RollbackCheck<'_> {
     ) -> Option<Advice> {
         if self.rolls_back_on_failure() {
             let harm = "conflict and leave the new values live. Add --force-conflicts: the \
-                        rollback then works, and the operator puts the image right";
+                        rollback then works, and the operator puts the image right unless its \
+                        writeNamespaces leaves this namespace out";
             let sentence = describe_automatic_rollback(previous, outdated, harm);
             return Some(Advice { is_harmful: true, sentence });
         }

@@ -22,7 +22,7 @@ pub(super) enum Action {
     Forgotten(&'static str),
     /// An upgrade with a hook of this phase, which does nothing.
     Hook(&'static str, &'static str),
-    /// An upgrade whose pre-upgrade hook deletes objects.
+    /// An upgrade whose pre-upgrade hook deletes objects, and then one with a harmless hook.
     DeletingHook,
     /// An upgrade, and a rollback to the revision before it.
     Rollback(&'static str),

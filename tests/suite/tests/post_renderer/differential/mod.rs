@@ -10,6 +10,8 @@
 //! `belay` must have announced each conflict that plain Helm does not meet, and none may be about
 //! an image of the operator's.
 //!
+//! After each upgrade with `belay` that succeeds, its preview must show no difference.
+//!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
 //! between Helm's read and write makes `--force-replace` fail, with or without `belay`.
 
@@ -43,6 +45,9 @@ const ROUNDS: usize = 4;
 
 /// A Job that the API server refuses. Helm applies it after the other built-in objects.
 const INVALID: &str = "{apiVersion: batch/v1, kind: Job, metadata: {name: invalid}, spec: {}}";
+
+/// An object that `belay` takes for harmless as a hook. It has the name of [`INVALID`].
+const HARMLESS: &str = "{apiVersion: v1, kind: Secret, metadata: {name: invalid}}";
 
 /// What Helm says about a conflict under server-side apply.
 const CONFLICT: &str = "conflict occurred";
@@ -248,8 +253,7 @@ impl Comparison {
             }
             Action::Hook(phase, given) => {
                 flags = given;
-                extra_object =
-                    hook(phase, "{apiVersion: v1, kind: Secret, metadata: {name: invalid}}");
+                extra_object = hook(phase, HARMLESS);
             }
             Action::DeletingHook => HOOK.clone_into(&mut extra_object),
             Action::Rollback(_) => {}
@@ -272,6 +276,12 @@ impl Comparison {
         )
         .await?;
         self.belay.flags = ALL;
+
+        // That hook has made `belay` preserve, which it goes on with in an upgrade like this one.
+        if action == Action::DeletingHook {
+            let harmless = hook("pre-upgrade", HARMLESS);
+            self.upgrade("--rollback-on-failure", &harmless, server_side, run).await?;
+        }
 
         let Action::Rollback(flags) = action else { return Ok(()) };
         let flags = flags.replace(unsupported_flag(target.server_side), "");
@@ -444,7 +454,10 @@ impl Comparison {
             ensure!(self.live().await? == before, "a dry run changed something");
             return Ok(());
         }
-        if flags.contains("--rollback-on-failure") {
+        if run == Run::Upgrade && !self.belay.flags.is_empty() {
+            self.belay.release.require_empty_diff(&format!("{} {flags}", self.belay.flags)).await?;
+        }
+        if run == Run::Failure && flags.contains("--rollback-on-failure") {
             let worked =
                 [&plain, &ended].map(|outcome| outcome.stderr.contains("has been rolled back"));
             // A replacement removes the mark, which only a running operator has saved.
