@@ -93,10 +93,17 @@ jobs:
         export HELM_NAMESPACE=$NAMESPACE
         # With Helm 4's server-side apply, an autoscaler's replica count could stop a rollback halfway.
         force=$(helm get metadata "$RELEASE" -o yaml 2>&1 | sed -n 's/^applyMethod: ssa$/--force-conflicts/p')
+        upgrade() {
+          helm upgrade --install "$RELEASE" ./chart -f values.yaml --set-string "image.tag=$TAG" --atomic ${force:+"$force"} "$@" \
+            --post-renderer belay --post-renderer-args=--accept-image --post-renderer-args=--mode=preserve
+        }
 
         kubectl release deploy "$TARGET" "$TAG" --namespace "$NAMESPACE" --by-helm --dry-run
-        helm upgrade --install "$RELEASE" ./chart -f values.yaml --set-string "image.tag=$TAG" --atomic ${force:+"$force"} \
-          --post-renderer belay --post-renderer-args=--accept-image --post-renderer-args=--mode=preserve
+        if upgrade --dry-run=server 2>&1 | grep "Belay's migration, the CronJob" > /dev/null; then
+          echo "::error::This commit adds belay.dev/before, whose migration Helm would skip. Use github-image.yaml."
+          exit 1
+        fi
+        upgrade
         upgraded=$(helm get metadata "$RELEASE" -o yaml)
         kubectl release deploy "$TARGET" "$TAG" --namespace "$NAMESPACE" --by-helm --wait && exit || code=$?
 

@@ -72,6 +72,19 @@ pub(crate) fn without_template_change(message: &str) -> &str {
     parts.map_or(message, |(failure, _)| failure.trim_end_matches([';', ':', ' ']))
 }
 
+/// The container that a message about failing pods names, as in `pod web-1 proxy CrashLoopBackOff`.
+/// One that is only unready does not count, because its probe may reach another container. Only the
+/// advice depends on it.
+pub fn failing_container(message: &str) -> Option<&str> {
+    let words: Vec<_> = message.split(' ').collect();
+    words.windows(4).find_map(|words| match words {
+        ["pod", pod, container, state] if !pod.ends_with(':') => {
+            (state.starts_with(char::is_uppercase) || *state == "keeps").then_some(*container)
+        }
+        _ => None,
+    })
+}
+
 /// Part of the message of a policy's `RollbackBlocked`, if that ends by itself.
 pub const POLICY_WAITS: &str = "the policy waits until";
 

@@ -86,30 +86,34 @@ impl Cache {
 
     /// Locks one part of the cache, and prints a message if it has to wait.
     pub fn lock_of(&self, part: &str) -> Result<File, ComponentError> {
+        if let Some(file) = self.try_lock_of(part)? {
+            return Ok(file);
+        }
+
+        let (file, path) = self.open_lock(part)?;
+        eprintln!(
+            "{part}: waiting for another run that holds {}; set BELAY_CACHE to run beside it",
+            path.display()
+        );
+        file.lock().map_err(ComponentError::cache("lock", &path))?;
+        Ok(file)
+    }
+
+    /// Locks one part of the cache, unless somebody else holds that lock.
+    pub fn try_lock_of(&self, part: &str) -> Result<Option<File>, ComponentError> {
+        let (file, path) = self.open_lock(part)?;
+        match file.try_lock() {
+            Ok(()) => Ok(Some(file)),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(source)) => Err(ComponentError::cache("lock", &path)(source)),
+        }
+    }
+
+    fn open_lock(&self, part: &str) -> Result<(File, PathBuf), ComponentError> {
         create_dir(&self.root)?;
         let path = self.root.join(format!("{part}.lock"));
-        let file = File::options()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&path)
-            .map_err(ComponentError::cache("open", &path))?;
-
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                eprintln!(
-                    "{part}: waiting for another run that holds {}; set BELAY_CACHE to run \
-                     beside it",
-                    path.display()
-                );
-                file.lock().map_err(ComponentError::cache("lock", &path))?;
-            }
-            Err(TryLockError::Error(source)) => {
-                return Err(ComponentError::cache("lock", &path)(source));
-            }
-        }
-        Ok(file)
+        let file = File::options().create(true).truncate(false).write(true).open(&path);
+        Ok((file.map_err(ComponentError::cache("open", &path))?, path))
     }
 
     /// Fails early if a long build would run out of space.

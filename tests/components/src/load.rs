@@ -9,11 +9,11 @@ pub struct Load {
     /// Test executables, if they start at most one control plane between them. There is one more
     /// than there are cores, because some only wait.
     pub light_executables: usize,
-    /// Test executables that each start control planes. The limits below apply to each of them.
+    /// Test executables that each start control planes.
     pub heavy_executables: usize,
-    /// Tests that need servers. They mostly wait, so they may outnumber the cores.
+    /// The tests of one executable that need servers. They mostly wait, so they may outnumber the cores.
     pub tests: usize,
-    /// Control planes that belong to a single test.
+    /// Control planes that belong to a single test, in all executables together.
     pub private_clusters: usize,
     /// Cases that one test plays side by side, and that keep a core busy with Helm.
     pub busy_cases: usize,

@@ -94,16 +94,15 @@ impl<'v> Package<'v> {
             ),
             // The channel has no standard library for macOS in the pinned version of Rust.
             Component::Cross => (
-                &[
-                    "rust",
-                    "rust-std-aarch64-apple-darwin",
-                    "rust-std-x86_64-pc-windows-msvc",
-                    "actionlint==1.7.12",
-                ],
+                &["rust", "rust-std-aarch64-apple-darwin", "rust-std-x86_64-pc-windows-msvc"],
                 "1.96.0",
                 None,
             ),
-            Component::Linters => (&["cargo-deny", "lychee==0.23.0"], "0.19.0", None),
+            Component::Linters => (
+                &["actionlint", "cargo-deny==0.19.0", "lychee==0.23.0", "shellcheck==0.11.0"],
+                "1.7.12",
+                None,
+            ),
             Component::Keda | Component::Krew | Component::ArgoRollouts => return None,
         };
         Some(Self { component, names, version, program })

@@ -28,10 +28,9 @@ pub enum Component {
     Krew,
     /// helmfile, kustomize, Ansible, and OpenTofu with its Helm provider. Only prebuilt.
     Tools,
-    /// A Rust compiler with the standard libraries of macOS and Windows, and actionlint. Only
-    /// prebuilt.
+    /// A Rust compiler with the standard libraries of macOS and Windows. Only prebuilt.
     Cross,
-    /// cargo-deny and lychee. Only prebuilt.
+    /// actionlint, cargo-deny, lychee and shellcheck. Only prebuilt.
     Linters,
 }
 
@@ -67,6 +66,7 @@ pub enum Binary {
     Actionlint,
     CargoDeny,
     Lychee,
+    Shellcheck,
 }
 
 /// Where the build runs.
@@ -154,8 +154,10 @@ impl Component {
             Self::ArgoCd => &[Binary::ArgoCd, Binary::Redis],
             Self::Krew => &[Binary::Krew, Binary::ValidateKrewManifest],
             Self::Tools => &[Binary::Helmfile, Binary::Kustomize, Binary::Tofu, Binary::Python],
-            Self::Cross => &[Binary::Rustc, Binary::Actionlint],
-            Self::Linters => &[Binary::CargoDeny, Binary::Lychee],
+            Self::Cross => &[Binary::Rustc],
+            Self::Linters => {
+                &[Binary::Actionlint, Binary::CargoDeny, Binary::Lychee, Binary::Shellcheck]
+            }
         }
     }
 
@@ -273,6 +275,7 @@ impl Binary {
             Self::Actionlint => "actionlint",
             Self::CargoDeny => "cargo-deny",
             Self::Lychee => "lychee",
+            Self::Shellcheck => "shellcheck",
         }
     }
 
@@ -291,8 +294,10 @@ impl Binary {
             Self::ArgoCd | Self::Redis => Component::ArgoCd,
             Self::Krew | Self::ValidateKrewManifest => Component::Krew,
             Self::Helmfile | Self::Kustomize | Self::Tofu | Self::Python => Component::Tools,
-            Self::Rustc | Self::Actionlint => Component::Cross,
-            Self::CargoDeny | Self::Lychee => Component::Linters,
+            Self::Rustc => Component::Cross,
+            Self::Actionlint | Self::CargoDeny | Self::Lychee | Self::Shellcheck => {
+                Component::Linters
+            }
         }
     }
 

@@ -18,8 +18,8 @@ pub const RESTORE_ROLES: NextStep = NextStep::Advice(
 );
 
 pub(super) const CORRECT_PROXY_PASSWORD: NextStep = NextStep::Advice(
-    "correct the Secret that proxy.credentialsSecret names in Belay's values, and restart the \
-     operator",
+    "have the proxy allow this host; if it refuses all hosts, correct the Secret that \
+     proxy.credentialsSecret names in Belay's values, and restart the operator",
 );
 
 /// The sentence that must follow a command, if that sets one of Belay's values.

@@ -7,7 +7,7 @@
 use belay_api::{
     NamedValue as _, NextStep, Release,
     conditions::find,
-    reasons::BlockedReason,
+    reasons::{AtFaultReason, BlockedReason, TargetReadyReason},
     target::{Attention, CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
 
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     history::{excuse, is_proven, reason, tag},
-    stored::{PROXY_REFUSES_PASSWORD, reports_lack_of_permission},
+    stored::{PROXY_REFUSES_PASSWORD, failing_container, reports_lack_of_permission},
 };
 
 /// What the next steps for one target depend on.
@@ -121,7 +121,11 @@ impl Adviser<'_> {
             next.insert(0, PUBLISH.into());
         }
 
-        if let Some(steps) = self.steps_without_publishing(&next, &mut retry) {
+        let instead_of_publishing = match self.step_for_other_container() {
+            Some(step) => Some(vec![step.into()]),
+            None => self.steps_without_publishing(&next, &mut retry),
+        };
+        if let Some(steps) = instead_of_publishing {
             next.retain(|step| !step.asks_to_publish());
             next.splice(..0, steps);
         }
@@ -133,6 +137,25 @@ impl Adviser<'_> {
             }
         }
         Steps { next: self.placeholders.show_all(next), retry }
+    }
+
+    /// The step to give if what fails now is a container that Belay does not update.
+    pub fn step_for_other_container(&self) -> Option<NextStep> {
+        let ready = find(&self.status.conditions, "Ready")?;
+        let failure = match self.stall() {
+            Some(StalledReason::Broken | StalledReason::RollbackFailed) => {
+                find(&self.status.conditions, "Stalled")?
+            }
+            _ if ready.reason == TargetReadyReason::Failed.as_str() => ready,
+            _ => return None,
+        };
+
+        let container = failing_container(&failure.message)?;
+        let followed = &self.status.containers;
+        if followed.is_empty() || followed.iter().any(|name| name == container) {
+            return None;
+        }
+        AtFaultReason::OtherContainerFailed.steps().first().copied()
     }
 
     fn lifts_a_block(&self, step: &Suggestion) -> bool {

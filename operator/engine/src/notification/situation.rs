@@ -8,6 +8,8 @@ pub struct Situation {
     pub group: Option<String>,
     /// After an update or a rollback, the other members that have not finished theirs.
     pub members_behind: Vec<String>,
+    /// After an update, whether the group has only CronJobs.
+    pub is_untried: bool,
     /// After a failure or a rollback, the version whose pods are known to serve.
     pub serving: Option<String>,
     /// Whether the workload has too few available pods after a failure.

@@ -115,6 +115,9 @@ fn describe_subject(turn: &Turn) -> String {
 }
 
 fn describe_pods(event: &Event) -> Option<String> {
+    if event.situation.is_untried {
+        return Some("No pod has tried it, because the group has only CronJobs".to_owned());
+    }
     if event.situation.is_down {
         return Some("Too few pods serve".to_owned());
     }

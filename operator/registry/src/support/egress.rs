@@ -50,7 +50,7 @@ pub struct Proxy {
     inner: reqwest::Proxy,
     /// Whether it has a login apart from one in its URL.
     has_login: bool,
-    /// All clones share it, so that one refusal stops every client.
+    /// All clones share it, so that a refusal stops every client.
     check: Arc<ProxyCheck>,
 }
 
@@ -61,7 +61,9 @@ impl Proxy {
         let proxy = url.clone();
         let direct = direct.join(",");
         let hosts = vec![url.host_str().unwrap_or_default().to_owned()];
-        let mut this = Self::from_route(hosts, move |destination| {
+        // The operator tries a second host, in case the proxy denies only the first.
+        let tries = 2;
+        let mut this = Self::from_route(hosts, tries, move |destination| {
             if is_direct(destination, &direct) { None } else { Some(proxy.clone()) }
         });
         if let Some(ProxyLogin { user, password }) = login {
@@ -73,6 +75,7 @@ impl Proxy {
 
     fn from_route(
         hosts: Vec<String>,
+        tries: usize,
         route: impl Fn(&Url) -> Option<Url> + Clone + Send + Sync + 'static,
     ) -> Self {
         Self {
@@ -80,7 +83,7 @@ impl Proxy {
             route: Arc::new(route.clone()),
             inner: reqwest::Proxy::custom(route),
             has_login: false,
-            check: Arc::default(),
+            check: Arc::new(ProxyCheck::new(tries)),
         }
     }
 
@@ -94,7 +97,8 @@ impl Proxy {
         let proxy = (self.route)(destination);
         let sends_password =
             proxy.is_some_and(|proxy| self.has_login || proxy.password().is_some());
-        if sends_password { self.check.send(request, status_of).await } else { request.await }
+        let host = destination.host_str().unwrap_or_default();
+        if sends_password { self.check.send(host, request, status_of).await } else { request.await }
     }
 
     /// Reads a person's proxy from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. As in Go, this
@@ -127,7 +131,9 @@ impl Proxy {
 
         let listed = variable("NO_PROXY").map_or("", String::as_str);
         let direct = format!("{listed},localhost,127.0.0.0/8,::1");
-        Ok(Some(Self::from_route(hosts, move |destination| {
+        // A person can correct the password at once, and must not be locked out.
+        let tries = 1;
+        Ok(Some(Self::from_route(hosts, tries, move |destination| {
             let proxy = if destination.scheme() == "http" { &for_http } else { &for_https };
             if is_direct(destination, &direct) { None } else { proxy.clone() }
         })))

@@ -269,8 +269,10 @@ named_values! {
         /// False: only a few of its pods failed.
         FewPodsFailed = "FewPodsFailed" => [Advice("check the nodes on which the pods failed")],
         /// False: only a container that Belay does not update failed.
-        OtherContainerFailed = "OtherContainerFailed"
-            => [Advice("check the container that the message names")],
+        OtherContainerFailed = "OtherContainerFailed" => [Advice(
+            "change the image or the settings of the container that fails; Belay leaves that \
+             container alone, so a new release cannot help"
+        )],
         /// True: its pods did worse than the previous version's under the same conditions.
         DidWorse = "DidWorse" => [Status],
     }

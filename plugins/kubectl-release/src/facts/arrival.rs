@@ -31,7 +31,7 @@ use super::{
     pods::pod_facts,
     summary::TargetSummary,
 };
-use crate::read::Snapshot;
+use crate::read::{Snapshot, fleet::ListedTarget};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Arrival {
@@ -233,11 +233,26 @@ pub fn describe_failure(release: &Release) -> String {
     failure(release).unwrap_or("its pods did not become healthy").to_owned()
 }
 
+/// What to say in place of "is healthy", if a group has only CronJobs.
+pub const UNTRIED: &str = "is in place, but no pod has tried it as far as Belay knows, because the \
+    group has only CronJobs";
+
+/// Whether the target and the other members of its group are known to be CronJobs.
+pub fn has_only_cron_jobs(snapshot: &Snapshot) -> bool {
+    let members = snapshot.group.as_ref().and_then(|group| group.members.value());
+    let is_cron_job =
+        |member: &ListedTarget| member.live().is_some_and(|live| !live.has_replicas());
+    members.is_some_and(|members| !members.is_empty() && members.iter().all(is_cron_job))
+}
+
 /// What to say in place of "is healthy", if the workload has no replicas.
 pub fn describe_without_replicas(
     snapshot: &Snapshot,
     prefix: &AnnotationPrefix,
 ) -> Option<&'static str> {
+    if has_only_cron_jobs(snapshot) {
+        return Some(UNTRIED);
+    }
     let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
     if !live.has_replicas() || live.replicas.wanted > 0 {
         return None;

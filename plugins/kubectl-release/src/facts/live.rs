@@ -215,6 +215,17 @@ impl LiveWorkload {
         self.followed(names_from_target, prefix)
     }
 
+    /// Names the other containers for a sentence, as in `the container proxy`.
+    pub fn name_containers_beside(&self, followed: &[&LiveContainer]) -> Option<String> {
+        let others = self.containers.iter().filter(|container| !followed.contains(container));
+        let names: Vec<_> = others.map(|container| container.name.to_string()).collect();
+        match names.as_slice() {
+            [] => None,
+            [name] => Some(format!("the container {name}")),
+            _ => Some(format!("the containers {}", names.join(", "))),
+        }
+    }
+
     /// Returns the kind that says where the pod template is. An unknown kind is assumed to have it
     /// where a Deployment does.
     pub fn workload_kind(&self) -> WorkloadKind {

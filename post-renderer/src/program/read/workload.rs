@@ -16,7 +16,7 @@ use belay_render_rules::{
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, annotations::Source,
-    image::ImageRef, is_helm, is_interactive_tool, order::Order, version::TagPattern,
+    image::ImageRef, is_helm, is_interactive_tool, order::Order,
 };
 use serde_json::json;
 
@@ -174,7 +174,9 @@ impl<'a> Workload<'a> {
 
     /// The order of its versions, by these Releases of its target.
     pub(super) fn order(&self, releases: &[Release]) -> Order {
-        Order::new(releases, &self.context.cli.annotation_prefix, TagPattern::default())
+        let pattern = self.upcoming_annotation(AnnotationKey::TagPattern);
+        let pattern = pattern.and_then(|text| text.parse().ok()).unwrap_or_default();
+        Order::new(releases, &self.context.cli.annotation_prefix, pattern)
     }
 
     pub(crate) fn annotation_path(&self, key: AnnotationKey) -> FieldPath {

@@ -2,7 +2,8 @@
 //!
 //! A page's `gh` forwards its arguments to this server, which publishes on the mock GitHub and
 //! pushes to the registry: `gh release create v1.1.0 --repo acme/web`, `gh repo create acme/web
-//! --private`.
+//! --private`. `gh workflow run build --repo acme/web --ref COMMIT` pushes a new image as `latest`,
+//! and prints its digest.
 
 use std::{
     fs,
@@ -68,6 +69,11 @@ impl Desk {
                 };
                 self.publish(repo, release).await?;
                 Ok(format!("https://github.com/{repo}/releases/tag/{tag}"))
+            }
+            ["workflow", "run", "build", ..] => {
+                let repo = option("--repo").context("it has no --repo")?;
+                let commit = option("--ref").context("it has no --ref")?;
+                Ok(self.registry.push_version(repo, "latest", commit).await?)
             }
             ["repo", "create", repo, "--private", ..] => {
                 self.github.create_private_repository(repo)?;

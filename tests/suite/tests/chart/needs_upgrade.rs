@@ -21,7 +21,7 @@ use crate::{
     hosted::{Scope, give_token, values},
 };
 
-const LAST_RELEASE: &str = "60dace5928781eb1b29672d792d4316e01c62037";
+const LAST_RELEASE: &str = "13b20721cdf398132b7df7b59497c78a555f7d4d";
 
 /// Builds that commit's operator in the cache, and returns the folder of its sources.
 async fn build_last_release() -> Result<PathBuf> {

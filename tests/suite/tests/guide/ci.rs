@@ -242,8 +242,8 @@ async fn the_jobs_cope_with_people_and_with_the_rest_of_the_chart(
 
 #[rstest]
 #[tokio::test]
-async fn exhaustive_copies_of_earlier_jobs_keep_working(
-    #[values(Major::Three, Major::Four)] helm: Major,
+async fn copies_of_earlier_jobs_keep_working(
+    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
     try_join_all(["two-steps", "own-undo"].map(|name| pipelines.play(name))).await.map(drop)

@@ -59,6 +59,17 @@ async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator(
     play(&bed, "no-operator", Major::Four).await
 }
 
+#[tokio::test]
+async fn a_team_that_leaves_keel_loses_nothing_in_silence() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let values = [
+        "kinds={Deployment,CronJob}",
+        "notifications.webhooks[0].url=https://hooks.slack.com/T0",
+        "notifications.webhooks[0].format=text",
+    ];
+    play(&Bed::installed_in(private.cluster, &values).await?, "keel", Major::Four).await
+}
+
 /// The story stops the operator.
 #[tokio::test]
 async fn helm_undoes_an_accepted_image_and_a_removed_worker() -> Result<()> {

@@ -26,3 +26,24 @@ async fn a_release_without_its_image_waits_for_it() -> Result<()> {
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn with_digest_each_tag_is_written_with_the_digest_that_it_names() -> Result<()> {
+    let bed = Bed::new("digest").await?;
+    bed.release("v1.0.0").await?;
+    bed.create(&bed.web("1.0.0").annotation("belay.dev/digest", "true"), "helm").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+
+    for tag in ["v1.1.0", "v1.2.0"] {
+        let digest = bed.push(tag).await?;
+        bed.publish(tag)?;
+
+        let image = format!("{}@{digest}", bed.image(tag.trim_start_matches('v')));
+        bed.wait_for_image("web", &image).await?;
+        let release = bed.wait_for_healthy("web", tag).await?;
+        let recorded = release.status.unwrap_or_default().images;
+        assert_eq!(recorded.first().and_then(|image| image.digest.clone()), Some(digest));
+    }
+    operator.stop().await
+}

@@ -9,11 +9,12 @@ mod rbac;
 pub mod real_node;
 
 use std::{
+    fs::File,
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
     sync::{
-        Arc, LazyLock,
+        Arc,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
@@ -32,7 +33,6 @@ use kube::{
     api::{ObjectMeta, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::{
     TestbedError,
@@ -134,19 +134,32 @@ pub struct Cluster {
 #[derive(Debug)]
 pub struct PrivateCluster {
     pub cluster: &'static Cluster,
-    _permit: Option<SemaphorePermit<'static>>,
+    _place: File,
 }
 
 impl PrivateCluster {
     /// Waits until the machine has room for it. A test that starts a second one may wait for ever.
     pub async fn start(options: Options) -> Result<Self, TestbedError> {
-        static ROOM: LazyLock<Semaphore> =
-            LazyLock::new(|| Semaphore::new(Load::of_this_machine().private_clusters));
-
-        // This fails only on a semaphore that has been closed.
-        let permit = ROOM.acquire().await.ok();
+        let place = Self::wait_for_place().await?;
         let cluster = Box::leak(Box::new(Cluster::start(options).await?));
-        Ok(Self { cluster, _permit: permit })
+        Ok(Self { cluster, _place: place })
+    }
+
+    /// The places are locks in the cache, because several test executables run at once.
+    async fn wait_for_place() -> Result<File, TestbedError> {
+        static QUEUE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+        let _turn = QUEUE.lock().await;
+
+        let components = Components::from_env()?;
+        let mut polls = tokio::time::interval(Duration::from_millis(100));
+        loop {
+            polls.tick().await;
+            for number in 0..Load::of_this_machine().private_clusters {
+                if let Some(place) = components.cache().try_lock_of(&format!("cluster-{number}"))? {
+                    return Ok(place);
+                }
+            }
+        }
     }
 }
 

@@ -27,6 +27,9 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     let lychee = "--offline --include-fragments --no-progress";
     lint(cargo, Binary::Lychee, lychee, &checks::pages(cargo.root())?)?;
 
+    lint(cargo, Binary::Shellcheck, "--format=gcc", &checks::scripts(cargo.root())?)?;
+    lint(cargo, Binary::Actionlint, "-oneline", &checks::workflows(cargo.root())?)?;
+
     // `--all-targets` leaves out the test executables that have `test = false`.
     for targets in ["--all-targets", "--test=*"] {
         cargo.run(&[
@@ -55,6 +58,11 @@ pub(crate) fn advisories(cargo: &Cargo) -> Result<ExitCode> {
 fn lint(cargo: &Cargo, tool: Binary, options: &str, files: &[String]) -> Result<()> {
     let name = tool.file_name();
     let mut command = cargo.child(cargo.components().binary(tool)?);
+    if tool == Binary::Actionlint {
+        // Without this, it would silently leave out the workflows' shell steps.
+        command.arg("-shellcheck").arg(cargo.components().binary(Binary::Shellcheck)?);
+    }
+
     let status = command.args(options.split(' ')).args(files).status();
     let status = status.with_context(|| format!("start {name}"))?;
     ensure!(status.success(), "`{name} {options}` failed ({status})");

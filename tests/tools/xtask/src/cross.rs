@@ -15,16 +15,15 @@ const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
 /// What the release workflow builds on those systems.
 const PACKAGES: [&str; 4] = ["belay-post-renderer", "kubectl-release", "belay-dist", "xtask"];
 
+pub(crate) const NAME: &str = "type check for macOS and Windows";
+
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
-    for (name, mut command) in checks(cargo)? {
-        let status = command.status().with_context(|| format!("start: {name}"))?;
-        ensure!(status.success(), "{name} failed ({status})");
-    }
+    let status = command(cargo)?.status().with_context(|| format!("start the {NAME}"))?;
+    ensure!(status.success(), "the {NAME} failed ({status})");
     Ok(ExitCode::SUCCESS)
 }
 
-/// Each check, with its name.
-pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
+pub(crate) fn command(cargo: &Cargo) -> Result<Command> {
     let components = cargo.components();
     let mut check = cargo.command();
     check.args(["check", "--locked"]).args(PACKAGES.map(|name| format!("--package={name}")));
@@ -44,15 +43,7 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
         check.arg(format!("{script}.rustc-cfg=['{}']", target.replace('-', "_")));
         check.arg(format!("{script}.include='unused'")).arg(format!("--target={target}"));
     }
-
-    let mut actionlint = cargo.child(components.binary(Binary::Actionlint)?);
-    for workflow in fs::read_dir(cargo.root().join(".github/workflows"))? {
-        actionlint.arg(workflow?.path());
-    }
-    for example in ["github", "github-commits", "github-image", "github-values"] {
-        actionlint.arg(format!("docs/examples/ci/{example}.yaml"));
-    }
-    Ok([("actionlint", actionlint), ("type check for macOS and Windows", check)])
+    Ok(check)
 }
 
 /// Stands in for the archiver. For Windows, the crate `cc` expects the file of `-out:` to exist.

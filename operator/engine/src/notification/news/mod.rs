@@ -28,7 +28,6 @@ use crate::{
     order::Order,
     settings::Settings,
     text,
-    version::TagPattern,
     workload::facts::WorkloadFacts,
 };
 
@@ -159,7 +158,8 @@ impl NotifiedTarget<'_> {
     /// Otherwise it is empty.
     fn schema_warning(&self, abandoned: &Release, running: &str) -> String {
         let releases = self.releases.iter().copied();
-        let order = Order::new(releases, &self.settings.prefix, TagPattern::default());
+        let pattern = self.setting(AnnotationKey::TagPattern).and_then(|text| text.parse().ok());
+        let order = Order::new(releases, &self.settings.prefix, pattern.unwrap_or_default());
         let rank = |version| order.rank(version, None);
         // A version above the abandoned one is not older than the schema, so it needs no warning.
         if !has_succeeded(abandoned, &self.settings.prefix)

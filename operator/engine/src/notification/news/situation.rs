@@ -10,6 +10,7 @@ use crate::{
     judge::Comparison,
     notification::{EventKind, Outlook, Situation},
     order::Order,
+    workload::facts::WorkloadFacts,
 };
 
 impl NotifiedTarget<'_> {
@@ -27,6 +28,8 @@ impl NotifiedTarget<'_> {
         match kind {
             EventKind::Succeeded => {
                 situation.members_behind = self.other_members(|peer| self.is_on_its_way(peer, to));
+                situation.is_untried = self.workload.is_some_and(WorkloadFacts::is_cron_job)
+                    && self.other_members(|peer| !peer.workload.is_cron_job()).is_empty();
             }
             EventKind::RolledBack => {
                 situation.members_behind = self.other_members(|peer| self.is_leaving(peer, from));

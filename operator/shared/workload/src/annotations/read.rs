@@ -417,7 +417,8 @@ impl<'a> AnnotationReader<'a> {
 
     fn parse_group(&mut self, workload: AnnotatedWorkload<'_>) -> Option<String> {
         if workload.kind == WorkloadKind::CronJob.as_str() && !self.has(AnnotationKey::Group) {
-            let problem = "a CronJob needs it, because only the other members can test a release";
+            let problem = "a CronJob needs it: the group of a workload that has the same image, \
+                or else a group of its own, in which no pod tries a version";
             self.reject(AnnotationKey::Group, problem);
         }
 

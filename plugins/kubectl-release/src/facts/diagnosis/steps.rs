@@ -85,7 +85,7 @@ pub(super) fn find(
     proposed.extend(for_stuck_release(evidence, &adviser, &proposed));
 
     let mut steps = adviser.make_safe(complete_upgrades(proposed, evidence));
-    if let Some(ordered) = order_for_incident(evidence, &steps.next) {
+    if let Some(ordered) = order_for_incident(evidence, &adviser, &steps.next) {
         steps.next = evidence.placeholders.show_all(ordered);
     }
     if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
@@ -121,13 +121,19 @@ fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec
 
 /// Once a version has its verdict or the pod template has changed, its image is only one of several
 /// possible causes. So the steps that do no harm come first, and a rollback gets its condition.
-fn order_for_incident(evidence: &Evidence<'_>, steps: &[ShownStep]) -> Option<Vec<Suggestion>> {
+fn order_for_incident(
+    evidence: &Evidence<'_>,
+    adviser: &Adviser<'_>,
+    steps: &[ShownStep],
+) -> Option<Vec<Suggestion>> {
     let active = evidence.snapshot.active_release()?;
     let has_verdict = history::last_activation(active)?.verdict.is_some();
     let first = match evidence.template_change() {
         _ if evidence.stall() == Some(StalledReason::StuckPod) => return None,
         Some(_) => UNDO_CHANGE,
-        None if has_verdict && evidence.has_failed() => READ_FIRST,
+        None if has_verdict && evidence.has_failed() => {
+            adviser.step_for_other_container().unwrap_or(READ_FIRST)
+        }
         None => return None,
     };
 

@@ -318,6 +318,26 @@ fn after_the_verdict_a_rollback_comes_later_and_with_its_condition(
     assert_eq!(states_change, diagnosis.state.message.contains("pod template"));
 }
 
+#[rstest]
+#[case("no progress for 1m: pod cart-1 proxy ImagePullBackOff: manifest unknown", true)]
+#[case("pod cart-1 init:setup keeps restarting", true)]
+#[case("pod cart-1 app CrashLoopBackOff: exit code 3", false)]
+#[case("pod cart-1 proxy is running but not ready", false)]
+#[case("pod cart-1 never started", false)]
+#[case("pod cart-1: 0/3 Nodes have room", false)]
+fn no_release_is_advised_against_a_container_that_belay_leaves_alone(
+    #[case] message: &str,
+    #[case] is_other: bool,
+) {
+    let mut scene = Scene::stalled(StalledReason::Broken, message).without_pods();
+    scene.status.containers = vec!["app".to_owned()];
+
+    let steps = scene.diagnosis().next_steps;
+
+    assert_eq!(steps[0].text.starts_with("change the image"), is_other, "{steps:?}");
+    assert_eq!(steps.iter().any(|step| step.suggestion.asks_to_publish()), !is_other, "{steps:?}");
+}
+
 const RETRY: &str = "kubectl release resume cart -n shop --allow v0.5.0";
 
 /// v0.5.0 is blocked in each scene.

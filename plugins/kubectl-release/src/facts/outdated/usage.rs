@@ -9,6 +9,7 @@ use belay_api::{
 use belay_engine::{
     Timestamp,
     annotations::{ContainerName, DeploymentTools, Source, is_gitops, is_helm},
+    image::ImageRef,
     workload::WorkloadKind,
 };
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
@@ -56,6 +57,8 @@ pub struct Setup {
     /// Whether a field manager owns the image from which the operator would not take it.
     pub needs_adoption: bool,
     pub is_applied_by_kubectl: bool,
+    /// Names the containers that Belay leaves alone if it follows this image.
+    pub left_alone: Option<String>,
 }
 
 /// What says which pull secrets a pod gets.
@@ -72,7 +75,7 @@ pub enum Support {
     Possible,
     /// The tag is only a commit, so a person or a CI job must name each version.
     Manual,
-    /// A CronJob has no pods that could test a release, so it needs other workloads that do.
+    /// A CronJob has no pods that could test a release, so a person must choose its group.
     NeedsGroup,
     /// No settings are sure to work for the running tag.
     NeedsOtherTag,
@@ -168,6 +171,14 @@ impl Setup {
                 && !tools.may_take_image_from(manager, owner.operation() == Operation::Apply)
         });
 
+        let mut followed = workload.followed_by_annotations(prefix);
+        if workload.source(prefix).is_none() || !followed.contains(&container) {
+            let repository =
+                |image: &str| Some(image.parse::<ImageRef>().ok()?.repository().clone());
+            followed = workload.containers.iter().collect();
+            followed.retain(|other| repository(&other.image) == repository(&container.image));
+        }
+
         let default_name = TargetName::default_for(&workload.kind, &workload.name);
         let default_name = default_name.map_or(workload.name.clone(), |name| name.to_string());
         let target = workload.annotation(prefix, AnnotationKey::Target);
@@ -178,6 +189,7 @@ impl Setup {
             in_chart: in_chart.collect(),
             needs_adoption,
             is_applied_by_kubectl: is_applied_by_kubectl(object),
+            left_alone: workload.name_containers_beside(&followed),
         }
     }
 
@@ -259,7 +271,10 @@ impl Support {
             return Self::Impossible(tool.to_owned());
         }
 
-        let is_followed = workload.source(prefix).is_some()
+        let is_lone_cron_job = workload.workload_kind() == WorkloadKind::CronJob
+            && workload.annotation(prefix, AnnotationKey::Group).is_none();
+        let is_followed = !is_lone_cron_job
+            && workload.source(prefix).is_some()
             && workload
                 .followed_by_annotations(prefix)
                 .iter()
@@ -272,8 +287,6 @@ impl Support {
             };
         }
 
-        let is_lone_cron_job = workload.workload_kind() == WorkloadKind::CronJob
-            && workload.annotation(prefix, AnnotationKey::Group).is_none();
         match object.owner_references().iter().find(|owner| owner.controller == Some(true)) {
             Some(owner) => Self::Impossible(format!("owned by {}", owner.kind)),
             None if is_lone_cron_job => Self::NeedsGroup,

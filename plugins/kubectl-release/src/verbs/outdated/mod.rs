@@ -95,7 +95,7 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         out.print_notes(hints::on_next_command(&rows, args, &cluster))?;
         print_summary(&rows, &unchecked_pods, args, out)?;
     } else if let Some(steps) = steps {
-        steps.print(uses.len(), out)?;
+        steps.print(out)?;
     }
     Ok(Exit::Done)
 }

@@ -33,6 +33,10 @@ const PROXY_REMARK: &str = "This command uses a proxy. If the cluster needs one 
     and registry.allow in Belay's values. Otherwise, a registry with a private address needs \
     allowHosts.";
 
+const GROUP_REMARK: &str = "They give the CronJob a group of its own, so no pod tries a version \
+    before its Jobs get it. If it shares its image with another workload, put it in that one's \
+    group instead, with the same settings.";
+
 #[derive(Clone)]
 pub(super) struct Step {
     text: String,
@@ -69,11 +73,19 @@ impl<'a> Steps<'a> {
         cluster: &'a Cluster,
     ) -> Self {
         // A person who has tried settings in the mode `observe` wants to keep those.
-        if used.support == Support::Observed && !advice.is_manual() {
+        let needs_group = used.support == Support::NeedsGroup;
+        let lacks_only_group = needs_group && used.setup.setting(AnnotationKey::Repo).is_some();
+        if (used.support == Support::Observed && !advice.is_manual()) || lacks_only_group {
             let mut settings = used.setup.settings.clone();
             settings.retain(|(key, _)| SOURCE_KEYS.contains(key));
             advice = Advice { settings, remarks: Vec::new() };
         }
+        if needs_group && !advice.settings.is_empty() {
+            let group = format!("cronjob-{}", used.name.replace('.', "-"));
+            advice.settings.push((AnnotationKey::Group, group));
+            advice.remarks.push(GROUP_REMARK.to_owned());
+        }
+
         let for_operator = Vec::new();
         Self {
             used,
@@ -119,14 +131,13 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// `image_count` is how many images the workload has.
-    pub(super) fn print(&self, image_count: usize, out: &mut Console) -> Result<(), Error> {
+    pub(super) fn print(&self, out: &mut Console) -> Result<(), Error> {
         out.print_line("")?;
         if let Some(why) = self.describe_why_no_steps() {
             return Ok(out.print_line(Line::from(why).with_hanging_indent(0))?);
         }
 
-        out.print_line(Line::from(self.introduction(image_count)).with_hanging_indent(0))?;
+        out.print_line(Line::from(self.introduction()).with_hanging_indent(0))?;
         for (number, Step { text, lines }) in (1..).zip(self.steps()) {
             out.print_line("")?;
             out.print_line(Line::from(format!("{number}. {text}")).with_hanging_indent(3))?;
@@ -144,12 +155,6 @@ impl<'a> Steps<'a> {
         let workload = self.used.workload();
         match &self.used.support {
             Support::Impossible(why) => Some(format!("Belay cannot update {workload} ({why}).")),
-            Support::NeedsGroup => Some(format!(
-                "Belay cannot follow {workload} alone, because only a workload with running pods \
-                 can test a release. First let Belay follow a Deployment or StatefulSet that gets \
-                 the same releases. Then give both the same annotations, and the same {}.",
-                self.prefix.key(AnnotationKey::Group)
-            )),
             // Without the operator's settings, nothing shows that it lacks anything.
             Support::Followed if self.is_operator_known && !self.for_operator.is_empty() => None,
             Support::Followed => {
@@ -164,7 +169,7 @@ impl<'a> Steps<'a> {
         }
     }
 
-    fn introduction(&self, image_count: usize) -> String {
+    fn introduction(&self) -> String {
         let workload = self.used.workload();
         let mut sentences =
             vec![format!("These steps let Belay update {workload}. They need its operator.")];
@@ -188,9 +193,10 @@ impl<'a> Steps<'a> {
             ));
         }
         sentences.extend(self.advice.remarks.iter().cloned());
-        if image_count > 1 {
+        if let Some(others) = &self.used.setup.left_alone {
             sentences.push(format!(
-                "The settings are for the container {}, and -o yaml shows those for the others.",
+                "The settings are for the container {}, so Belay leaves {others} alone. To follow \
+                 another container instead, take its settings from -o yaml.",
                 self.used.container
             ));
         }
@@ -260,7 +266,9 @@ impl<'a> Steps<'a> {
                 let keys = [AnnotationKey::Mode, AnnotationKey::Repo, AnnotationKey::Range];
                 steps.push(Step::new("End the mode observe:", [self.remove(keys)]));
             }
-            if self.advice.is_manual() || !setup.in_chart.contains(&AnnotationKey::Repo) {
+            let is_complete = setup.in_chart.contains(&AnnotationKey::Repo)
+                && self.used.support != Support::NeedsGroup;
+            if self.advice.is_manual() || !is_complete {
                 steps.push(self.values());
             }
             steps.push(self.upgrade(release));

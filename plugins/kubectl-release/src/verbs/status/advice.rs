@@ -10,6 +10,7 @@ use super::view::TargetView;
 use crate::{
     facts::{
         age,
+        arrival::{UNTRIED, has_only_cron_jobs},
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
         obstacle::{next_try, outside_range, versions_at_gates, why_read_only},
         short_tag::describe_missed_patches,
@@ -143,6 +144,9 @@ impl TargetView<'_> {
         }
         if let Some(live) = &self.live {
             notes.extend(describe_missed_patches(&self.status, live, &self.prefix).map(Line::from));
+        }
+        if self.summary.is_ready() && has_only_cron_jobs(self.snapshot) {
+            notes.push(Line::from(format!("the version {UNTRIED}")));
         }
         // These workloads ran the same image as this one, and now run another version.
         for workload in &self.snapshot.left_behind {

@@ -36,12 +36,14 @@ impl TargetView<'_> {
             )];
         }
 
+        let left_alone = live.name_containers_beside(&followed);
         let mut lines = Vec::new();
         for (index, container) in followed.into_iter().enumerate() {
             let label = if index == 0 { "Image" } else { "" };
             let image = format!("{}  {}", container.name, self.describe_image(container, options));
             lines.push(options.field_with_detail(label, image, describe_owners(live, container)));
         }
+        lines.extend(left_alone.map(|containers| field("Left alone", containers)));
         lines
     }
 

@@ -7,7 +7,7 @@ mod layers;
 mod metadata;
 mod repository;
 
-use std::{fmt, path::Path};
+use std::{fmt, fs, path::Path};
 
 use anyhow::Result;
 
@@ -51,7 +51,24 @@ pub fn run(root: &Path) -> Result<Vec<Finding>> {
 
 /// The Markdown pages of the work tree at `root`.
 pub fn pages(root: &Path) -> Result<Vec<String>> {
+    select(root, |path| Path::new(path).extension().is_some_and(|end| end == "md"))
+}
+
+/// The shell scripts of the work tree at `root`.
+pub fn scripts(root: &Path) -> Result<Vec<String>> {
+    select(root, |path| {
+        let text = fs::read_to_string(root.join(path)).unwrap_or_default();
+        text.lines().next().is_some_and(|first| first.starts_with("#!") && first.ends_with("sh"))
+    })
+}
+
+/// The workflows for GitHub Actions in the work tree at `root`, including the example jobs.
+pub fn workflows(root: &Path) -> Result<Vec<String>> {
+    let starts = [".github/workflows/", "docs/examples/ci/github"];
+    select(root, |path| starts.iter().any(|start| path.starts_with(start)))
+}
+
+fn select(root: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>> {
     let repository = Repository::open(root)?;
-    let is_page = |path: &&String| Path::new(path).extension().is_some_and(|end| end == "md");
-    Ok(repository.files().iter().filter(is_page).cloned().collect())
+    Ok(repository.files().iter().filter(|path| is_wanted(path)).cloned().collect())
 }

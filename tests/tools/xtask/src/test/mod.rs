@@ -222,10 +222,7 @@ fn jobs(
             jobs.push(Job::program(Group::Examples, "documentation examples", examples));
         }
         if groups.contains(&Group::Cross) {
-            jobs.extend(
-                cross::checks(cargo)?
-                    .map(|(name, command)| Job::program(Group::Cross, name, command)),
-            );
+            jobs.push(Job::program(Group::Cross, cross::NAME, cross::command(cargo)?));
         }
     }
 
