@@ -74,28 +74,21 @@ impl Poller {
     /// Sets what `follower` follows, replacing its previous repository. Anything that has not been
     /// read yet is polled at once.
     pub fn follow(&self, follower: &str, query: ReleaseQuery) {
-        let now = self.now();
-        let mut state = self.state();
-        let previous = state.followers.insert(follower.to_owned(), query.clone());
-        let abandoned = match previous {
-            Some(previous) if previous.repo != query.repo => state.update_wants(previous.repo, now),
-            _ => None,
-        };
-        state.update_wants(query.repo, now);
-        drop(state);
-
-        self.forget_abandoned(abandoned);
+        self.set_query(follower, Some(query));
         self.wake.notify_one();
     }
 
     pub fn unfollow(&self, follower: &str) {
-        let now = self.now();
-        let mut state = self.state();
-        let previous = state.followers.remove(follower);
-        let abandoned = previous.and_then(|previous| state.update_wants(previous.repo, now));
-        drop(state);
+        self.set_query(follower, None);
+    }
 
-        self.forget_abandoned(abandoned);
+    /// It drops the cached state of a repository that has lost its last follower.
+    fn set_query(&self, follower: &str, query: Option<ReleaseQuery>) {
+        let now = self.now();
+        let abandoned = self.state().follow(follower, query, now);
+        if let Some(repo) = abandoned {
+            self.forge.forget(&repo);
+        }
     }
 
     /// Polls a repository now, if it has followers. A *hint* is a call of the operator's webhook
@@ -105,28 +98,19 @@ impl Poller {
         self.forge.forget_pages(repo);
 
         let now = self.now();
-        if let Some(entry) = self.state().repositories.get_mut(repo)
-            && entry.hint(now)
-        {
+        if self.state().change(repo, |entry| entry.hint(now)) == Some(true) {
             self.wake.notify_one();
-        }
-    }
-
-    /// Drops the cached state of a repository that has lost its last follower.
-    fn forget_abandoned(&self, abandoned: Option<RepoSlug>) {
-        if let Some(repo) = abandoned {
-            self.forge.forget(&repo);
         }
     }
 
     /// Returns the result of a repository's last poll, if there was one.
     pub fn last_poll(&self, repo: &RepoSlug) -> Option<Arc<LastPoll>> {
-        self.state().repositories.get(repo)?.last_poll.clone()
+        self.state().get(repo)?.last_poll.clone()
     }
 
     /// Returns the last poll of a repository that had no error, if there was one.
     pub fn last_read(&self, repo: &RepoSlug) -> Option<LastRead> {
-        self.state().repositories.get(repo)?.last_read
+        self.state().get(repo)?.last_read
     }
 
     pub fn totals(&self) -> PollTotals {
@@ -165,15 +149,8 @@ impl Poller {
     /// result becomes unknown, so that they do not take an old one for a current one.
     fn report_overdue(&self) {
         let now = self.now();
-        let mut state = self.state();
-        let mut changes = Vec::new();
-        for repo in state.mark_overdue(now) {
-            let followers = state.followers_of(&repo, |_| true);
-            changes.push((repo, followers));
-        }
-        drop(state);
-
-        for (repo, followers) in changes {
+        let overdue = self.state().mark_overdue(now);
+        for (repo, followers) in overdue {
             (self.on_change)(&repo, &followers);
         }
     }
@@ -205,25 +182,25 @@ impl Poller {
             requests_per_poll: result.requests.total,
             quota: budget.quota(now),
         };
-        let Some(entry) = state.repositories.get_mut(repo) else {
-            // The last follower left during the poll, which put the repository back into the cache.
-            drop(state);
-            self.forge.forget(repo);
-            return;
-        };
+        let stored = state.change(repo, |entry| {
+            let outcome = entry.record_poll(&result);
+            let seed = jitter_seed(self.settings.seed, repo, entry.poll_count);
+            let regular_poll = next_poll(now, outcome, &pace, seed);
+            let next_due = entry.schedule(regular_poll, result.started_at, now);
 
-        let outcome = entry.record_poll(&result);
-        let seed = jitter_seed(self.settings.seed, repo, entry.poll_count);
-        let regular_poll = next_poll(now, outcome, &pace, seed);
-        let next_due = entry.schedule(regular_poll, result.started_at, now);
-
-        let new = Arc::new(LastPoll { result, next_due, is_quota_low });
-        let old = entry.last_poll.replace(new.clone());
-        let followers = state.followers_of(repo, |wants| {
-            let Some(old) = &old else { return true };
-            old.is_quota_low != new.is_quota_low || !old.result.has_same_content(&new.result, wants)
+            let new = Arc::new(LastPoll { result, next_due, is_quota_low });
+            let old = entry.last_poll.replace(new.clone());
+            let followers = entry.followers(|wants| {
+                let Some(old) = &old else { return true };
+                old.is_quota_low != is_quota_low || !old.result.has_same_content(&new.result, wants)
+            });
+            (next_due, followers)
         });
         drop(state);
+        let Some((next_due, followers)) = stored else {
+            // The last follower left during the poll, which put the repository back into the cache.
+            return self.forge.forget(repo);
+        };
 
         let changed = !followers.is_empty();
         tracing::debug!(%repo, next = %next_due, changed, ?wants, "polled a repository");

@@ -4,7 +4,11 @@
 //! needs to know of. A *hint* is a call of the operator's webhook which says that a repository has
 //! changed.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use jiff::Timestamp;
 
@@ -66,8 +70,15 @@ impl PollTotals {
 
 #[derive(Default)]
 pub(super) struct PollerState {
-    pub(super) followers: BTreeMap<String, ReleaseQuery>,
-    pub(super) repositories: BTreeMap<RepoSlug, FollowedRepo>,
+    /// The repository of each follower.
+    followed: BTreeMap<String, RepoSlug>,
+    repositories: BTreeMap<RepoSlug, FollowedRepo>,
+    /// The repositories that wait for a poll, by when it is due.
+    queue: BTreeSet<(Timestamp, RepoSlug)>,
+    /// How many repositories are in back-off.
+    failing: usize,
+    /// The latest time that the clock has shown since it was last set back.
+    latest_time: Timestamp,
     pub(super) totals: PollTotals,
 }
 
@@ -79,79 +90,100 @@ pub(super) struct DuePolls {
 }
 
 impl PollerState {
-    /// Returns the followers of a repository whose wants satisfy `is_affected`.
-    pub(super) fn followers_of(
-        &self,
+    pub(super) fn get(&self, repo: &RepoSlug) -> Option<&FollowedRepo> {
+        self.repositories.get(repo)
+    }
+
+    /// Changes a repository's entry, if it has followers. It keeps the queue and the count of
+    /// failures current, so that no poll has to look at all repositories.
+    pub(super) fn change<T>(
+        &mut self,
         repo: &RepoSlug,
-        is_affected: impl Fn(&WantedReleases) -> bool,
-    ) -> Vec<String> {
-        self.followers
-            .iter()
-            .filter(|(_, query)| query.repo == *repo && is_affected(&query.wanted))
-            .map(|(follower, _)| follower.clone())
-            .collect()
+        change: impl FnOnce(&mut FollowedRepo) -> T,
+    ) -> Option<T> {
+        let entry = self.repositories.get_mut(repo)?;
+        if let Some(due) = entry.due {
+            self.queue.remove(&(due, repo.clone()));
+        }
+        self.failing -= usize::from(entry.failures > 0);
+
+        let result = change(entry);
+        if entry.followers.is_empty() {
+            self.repositories.remove(repo);
+        } else {
+            self.queue.extend(entry.due.map(|due| (due, repo.clone())));
+            self.failing += usize::from(entry.failures > 0);
+        }
+        Some(result)
     }
 
     /// Counts the repositories that share the rate limit. Those in back-off send few requests, so
     /// they count only towards the small limit for anonymous requests.
     pub(super) fn count_polled(&self, is_anonymous: bool) -> u32 {
-        let polled = self.repositories.values().filter(|entry| entry.failures == 0 || is_anonymous);
-        u32::try_from(polled.count()).unwrap_or(u32::MAX)
+        let left_out = if is_anonymous { 0 } else { self.failing };
+        u32::try_from(self.repositories.len() - left_out).unwrap_or(u32::MAX)
     }
 
-    /// Updates a repository's entry to what its followers want. Returns the repository if it has no
-    /// followers left.
-    pub(super) fn update_wants(&mut self, repo: RepoSlug, now: Timestamp) -> Option<RepoSlug> {
-        let mut wants: Option<WantedReleases> = None;
-        for query in self.followers.values().filter(|query| query.repo == repo) {
-            wants.get_or_insert_default().merge(&query.wanted);
+    /// Replaces what a follower follows. Returns its previous repository if that has no followers
+    /// left.
+    pub(super) fn follow(
+        &mut self,
+        follower: &str,
+        query: Option<ReleaseQuery>,
+        now: Timestamp,
+    ) -> Option<RepoSlug> {
+        let mut previous = self.followed.remove(follower);
+        if let Some(ReleaseQuery { repo, wanted }) = query {
+            previous.take_if(|previous| *previous == repo);
+            self.repositories.entry(repo.clone()).or_insert_with(|| FollowedRepo::due_at(now));
+            self.change(&repo, |entry| entry.set_wants(follower, Some(wanted), now));
+            self.followed.insert(follower.to_owned(), repo);
         }
-        let Some(wants) = wants else {
-            self.repositories.remove(&repo);
-            return Some(repo);
-        };
 
-        let entry = self.repositories.entry(repo).or_insert_with(|| FollowedRepo::due_at(now));
-        entry.set_wants(wants, now);
-        None
+        let previous = previous?;
+        self.change(&previous, |entry| entry.set_wants(follower, None, now));
+        if self.repositories.contains_key(&previous) { None } else { Some(previous) }
     }
 
     /// Takes up to `limit` repositories that are due, the longest waiting first.
     pub(super) fn take_due(&mut self, now: Timestamp, limit: usize) -> DuePolls {
-        let mut queue = Vec::new();
-        for (repo, entry) in &mut self.repositories {
-            entry.adjust_to_clock(now);
-            if let Some(due) = entry.due {
-                queue.push((due, repo, entry));
+        if between(now, self.latest_time) > MAX_CLOCK_SETBACK {
+            self.latest_time = now;
+            for repo in self.repositories.keys().cloned().collect::<Vec<_>>() {
+                self.change(&repo, |entry| entry.adjust_to_clock(now));
             }
         }
-        queue.sort_by_key(|(due, ..)| *due);
+        self.latest_time = self.latest_time.max(now);
 
         let mut polls = Vec::new();
-        for (due, repo, entry) in queue {
+        while let Some((due, repo)) = self.queue.first().cloned() {
             if due > now || polls.len() == limit {
                 return DuePolls { polls, next_due: Some(due) };
             }
-            entry.due = None;
-            polls.push(ReleaseQuery { repo: repo.clone(), wanted: entry.wants.clone() });
+            let wanted = self.change(&repo, |entry| {
+                entry.due = None;
+                entry.wants.clone()
+            });
+            polls.push(ReleaseQuery { repo, wanted: wanted.unwrap_or_default() });
         }
         DuePolls { polls, next_due: None }
     }
 
     /// Marks the result of a repository as unknown if its poll is overdue because other polls hang.
     /// Otherwise its followers would take an old result for a current one. Returns the repositories
-    /// that it has marked.
-    pub(super) fn mark_overdue(&mut self, now: Timestamp) -> Vec<RepoSlug> {
+    /// that it has marked, with their followers.
+    pub(super) fn mark_overdue(&mut self, now: Timestamp) -> Vec<(RepoSlug, Vec<String>)> {
         let mut overdue = Vec::new();
-        for (repo, entry) in &mut self.repositories {
-            if entry.due.is_some_and(|due| between(due, now) > MAX_POLL_DELAY)
+        for (_, repo) in self.queue.iter().take_while(|(due, _)| between(*due, now) > MAX_POLL_DELAY)
+        {
+            if let Some(entry) = self.repositories.get_mut(repo)
                 && let Some(last_poll) = entry.last_poll.as_mut()
                 && last_poll.result.first_failure().is_none()
             {
                 let message = "GitHub is so slow that the poll is five minutes late".to_owned();
                 let failure = ReadFailure::Failed { message, category: "deadline" };
                 Arc::make_mut(last_poll).result = PollResult::unknown(now, &entry.wants, &failure);
-                overdue.push(repo.clone());
+                overdue.push((repo.clone(), entry.followers(|_| true)));
             }
         }
         overdue
@@ -161,6 +193,8 @@ impl PollerState {
 /// What the poller knows about one repository.
 #[derive(Default)]
 pub(super) struct FollowedRepo {
+    /// Its followers, by what they want. Most want the same, so there are few wants to merge.
+    followers: Vec<(WantedReleases, BTreeSet<String>)>,
     /// Everything that its followers want.
     wants: WantedReleases,
     /// When the next poll is due. It is `None` while a poll is in flight.
@@ -181,9 +215,31 @@ impl FollowedRepo {
         Self { due: Some(due), ..Self::default() }
     }
 
-    /// Replaces the wants. Anything that has not been read yet is polled as soon as possible. This
-    /// cannot exceed a rate limit, because the client enforces that, and reports it in the result.
-    fn set_wants(&mut self, wants: WantedReleases, now: Timestamp) {
+    /// Returns the followers whose wants satisfy `is_affected`.
+    pub(super) fn followers(&self, is_affected: impl Fn(&WantedReleases) -> bool) -> Vec<String> {
+        let affected = self.followers.iter().filter(|(wanted, _)| is_affected(wanted));
+        affected.flat_map(|(_, followers)| followers).cloned().collect()
+    }
+
+    /// Replaces a follower's wants, or removes the follower. Anything that has not been read yet is
+    /// polled as soon as possible. This cannot exceed a rate limit, because the client enforces
+    /// that, and reports it in the result.
+    fn set_wants(&mut self, follower: &str, wanted: Option<WantedReleases>, now: Timestamp) {
+        self.followers.retain_mut(|(_, followers)| {
+            followers.remove(follower);
+            !followers.is_empty()
+        });
+        if let Some(wanted) = wanted {
+            match self.followers.iter_mut().find(|(others, _)| *others == wanted) {
+                Some((_, followers)) => followers.extend([follower.to_owned()]),
+                None => self.followers.push((wanted, [follower.to_owned()].into())),
+            }
+        }
+
+        let mut wants = WantedReleases::default();
+        for (wanted, _) in &self.followers {
+            wants.merge(wanted);
+        }
         let mut joined = self.wants.clone();
         joined.merge(&wants);
         let wants_more = joined != self.wants;

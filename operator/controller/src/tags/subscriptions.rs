@@ -35,15 +35,16 @@ pub(crate) struct TagRequest {
 
 #[derive(Default)]
 pub(super) struct Subscriptions {
-    /// The repository of each target.
-    followed: HashMap<TargetId, Repository>,
+    /// Where the subscription of each target is.
+    followed: HashMap<TargetId, (Repository, PullIdentity)>,
     /// Each entry has a task, which removes the entry when it ends.
     repositories: HashMap<Repository, PolledRepository>,
 }
 
 #[derive(Default)]
 struct PolledRepository {
-    subscriptions: Vec<Subscription>,
+    /// Each namespace has identities of its own, so there may be as many as there are targets.
+    subscriptions: HashMap<PullIdentity, Vec<Subscription>>,
     /// Wakes the repository's task before its next regular poll.
     wake: Arc<Notify>,
     hints: Hints,
@@ -109,18 +110,23 @@ impl Subscriptions {
             return None;
         }
 
-        if let Some(before) = self.followed.remove(target)
-            && let Some(polled) = self.repositories.get_mut(&before)
+        if let Some((repository, identity)) = self.followed.remove(target)
+            && let Some(polled) = self.repositories.get_mut(&repository)
+            && let Some(subscriptions) = polled.subscriptions.get_mut(&identity)
         {
-            polled.subscriptions.retain_mut(|subscription| {
+            subscriptions.retain_mut(|subscription| {
                 subscription.targets.remove(target);
                 !subscription.targets.is_empty()
             });
+            if subscriptions.is_empty() {
+                polled.subscriptions.remove(&identity);
+            }
         }
 
         let request = request?;
         let repository = request.query.repository.clone();
-        self.followed.insert(target.clone(), repository.clone());
+        let identity = request.identity.clone();
+        self.followed.insert(target.clone(), (repository.clone(), identity.clone()));
         if let Some(shared) = self.subscription(&request) {
             shared.targets.insert(target.clone());
             return None;
@@ -136,7 +142,7 @@ impl Subscriptions {
             failures: 0,
             polls_to_skip: 0,
         };
-        polled.subscriptions.push(subscription);
+        polled.subscriptions.entry(identity).or_default().push(subscription);
         polled.wake.notify_one();
         if is_new { Some(repository) } else { None }
     }
@@ -157,7 +163,7 @@ impl Subscriptions {
 
         let is_hinted = polled.hints.take(Instant::now(), is_regular_poll);
         let mut due = Vec::new();
-        for subscription in &mut polled.subscriptions {
+        for subscription in polled.subscriptions.values_mut().flatten() {
             // Ignore hints after access was denied, so that they do not retry a wrong password more
             // often than polls do.
             let answer = subscription.answer.as_ref().and_then(Fact::value);
@@ -219,6 +225,7 @@ impl Subscriptions {
 
     fn subscription(&mut self, request: &TagRequest) -> Option<&mut Subscription> {
         let polled = self.repositories.get_mut(&request.query.repository)?;
-        polled.subscriptions.iter_mut().find(|subscription| subscription.request == *request)
+        let subscriptions = polled.subscriptions.get_mut(&request.identity)?;
+        subscriptions.iter_mut().find(|subscription| subscription.request == *request)
     }
 }
