@@ -7,12 +7,20 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use reqwest::Url;
+use tower::util::MapFutureLayer;
 
 use super::{
     AllowedHost, CloudIdentity, DnsLookup, HostPolicy, HostRefusal, Patience, RegistryError,
-    RequestKind, cache::ContentCache, identity::CloudTokens, login_check::LoginChecks,
-    resolver::checked_client_builder, sessions::Sessions, throttles::Throttles,
+    RequestKind,
+    cache::ContentCache,
+    identity::CloudTokens,
+    login_check::LoginChecks,
+    places::{IDLE_PER_HOST, Places},
+    resolver::checked_client_builder,
+    sessions::Sessions,
+    throttles::Throttles,
 };
 use crate::support::{
     clock::Clock,
@@ -73,6 +81,8 @@ pub struct Registry {
     pub(super) size_limit: usize,
     pub(super) clock: Clock,
     pub(super) patience: Option<Patience>,
+    /// Only a client with [`Patience`] takes them.
+    pub(super) places: Arc<Places>,
     pub(super) login_checks: LoginChecks,
     pub(super) proxy: Option<Proxy>,
     /// The listed hosts that have been asked.
@@ -93,8 +103,18 @@ impl Registry {
 
         let hosts = Arc::new(settings.hosts);
         let proxy = settings.proxy.as_ref();
+        let places = Arc::new(Places::default());
+        let counted = places.clone();
+        let count_handshakes = MapFutureLayer::new(move |connecting: BoxFuture<'static, _>| {
+            let handshake = counted.begin_handshake();
+            async move {
+                let _handshake = handshake;
+                connecting.await
+            }
+        });
         let http = checked_client_builder(hosts.clone(), settings.lookup, &settings.ca, proxy)?
-            .pool_max_idle_per_host(2)
+            .pool_max_idle_per_host(IDLE_PER_HOST)
+            .connector_layer(count_handshakes)
             .build()?;
 
         Ok(Self {
@@ -109,6 +129,7 @@ impl Registry {
             size_limit: settings.size_limit,
             clock: settings.clock,
             patience: settings.patience,
+            places,
             login_checks: LoginChecks::default(),
             proxy: settings.proxy,
             used_hosts: Mutex::default(),
@@ -140,15 +161,24 @@ impl Registry {
         Ok(url)
     }
 
-    /// Runs `work` with the timeout for one image. With [`Patience`], only each request has that
-    /// timeout, because the wait for a rate limit may be longer.
+    /// Runs `work` with the timeout for one image.
     pub(super) async fn with_timeout<T>(
         &self,
         host: &str,
         work: impl Future<Output = Result<T, RegistryError>>,
     ) -> Result<T, RegistryError> {
-        let timeout = if self.patience.is_some() { Duration::MAX } else { self.timeout };
-        within(timeout, host, work).await
+        self.within_unless_patient(self.timeout, host, work).await
+    }
+
+    /// With [`Patience`], only each request has a timeout, because the wait for a rate limit may be
+    /// longer.
+    pub(super) fn within_unless_patient<T>(
+        &self,
+        timeout: Duration,
+        host: &str,
+        work: impl Future<Output = Result<T, RegistryError>>,
+    ) -> impl Future<Output = Result<T, RegistryError>> {
+        within(if self.patience.is_some() { Duration::MAX } else { timeout }, host, work)
     }
 
     pub(super) fn throttles(&self) -> MutexGuard<'_, Throttles> {

@@ -1,14 +1,14 @@
 //! Reads what a digest names: an image with its platforms, date and labels, or another artifact.
 //!
-//! Responses are verified against their digests. They are cached, because Docker Hub counts each
-//! GET of a manifest as a pull.
+//! What is read by its digest is verified against that. It is cached, because Docker Hub counts
+//! each GET of a manifest as a pull.
 
 use belay_engine::observed::ImageDetails;
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 
 use super::{
-    Access, Image, Platform, Registry, RegistryError, RequestKind, ResponseProblem,
+    Access, Image, Platform, PullCredential, Registry, RegistryError, RequestKind, ResponseProblem,
     exchange::RegistryRequest,
     head::sha256,
     manifest::{ImageConfig, IndexMember, Manifest},
@@ -38,14 +38,40 @@ impl Registry {
         with_date: bool,
     ) -> Result<Content, RegistryError> {
         let read = async {
-            match self.read_manifest(image, digest, access).await? {
-                Manifest::Index { platforms, representative: Some(member), .. } if with_date => {
-                    self.describe_with_date(image, platforms, &member, access).await
-                }
-                manifest => self.describe(image, manifest, access).await,
+            let manifest = self.read_manifest(image, digest, access).await?;
+            if with_date {
+                self.describe_with_date(image, manifest, access).await
+            } else {
+                self.describe(image, manifest, access).await
             }
         };
         self.with_timeout(image.host(), read).await
+    }
+
+    /// Describes what a tag names, with its date, or returns `None` if the tag is missing. It uses
+    /// the token with which the tags were listed.
+    pub async fn read_tag(
+        &self,
+        image: &Image,
+        credential: Option<&PullCredential>,
+    ) -> Result<Option<Content>, RegistryError> {
+        // A HEAD costs a round trip but no pull, and two tags may name the same digest.
+        if image.is_on_docker_hub() {
+            let found = self.find_digest(image, credential.cloned()).await?;
+            let Some((digest, access)) = found else { return Ok(None) };
+            let with_date = true;
+            return self.read_content(image, &digest, &access, with_date).await.map(Some);
+        }
+
+        let base = self.base_url(image.host(), RequestKind::Manifest)?;
+        let access = self.sessions.get(image, credential).map(|session| session.access);
+        let (reply, access) =
+            self.probe_with_login(Method::GET, &base, image, credential, access).await?;
+        if reply.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let manifest = parse_manifest(reply.require_ok()?)?;
+        self.describe_with_date(image, manifest, &access).await.map(Some)
     }
 
     /// Returns the labels and members of what a digest names. Annotations win over labels, which an
@@ -129,15 +155,17 @@ impl Registry {
         }
     }
 
-    /// Describes an index with these platforms, and takes its date from one of its members.
+    /// Like `describe`, but takes the date of an index from one of its members.
     async fn describe_with_date(
         &self,
         image: &Image,
-        platforms: Vec<Platform>,
-        representative: &str,
+        manifest: Manifest,
         access: &Access,
     ) -> Result<Content, RegistryError> {
-        let member = match self.read_manifest(image, representative, access).await {
+        let Manifest::Index { platforms, representative: Some(member), .. } = manifest else {
+            return self.describe(image, manifest, access).await;
+        };
+        let member = match self.read_manifest(image, &member, access).await {
             Ok(manifest) => self.describe(image, manifest, access).await,
             Err(error) => Err(error),
         };
@@ -178,8 +206,7 @@ impl Registry {
         let manifest = cell.get_or_try_init(|| async {
             let base = self.base_url(image.host(), RequestKind::Manifest)?;
             let reply = self.request_manifest(Method::GET, &base, image, digest, access).await?;
-            let reply = require_digest(reply, digest)?;
-            Manifest::parse(&reply.body).map_err(|problem| reply.unreadable(problem))
+            parse_manifest(require_digest(reply, digest)?)
         });
         manifest.await.cloned()
     }
@@ -201,6 +228,10 @@ impl Registry {
         });
         config.await.cloned()
     }
+}
+
+fn parse_manifest(reply: Reply) -> Result<Manifest, RegistryError> {
+    Manifest::parse(&reply.body).map_err(|problem| reply.unreadable(problem))
 }
 
 /// Accepts only a successful response whose body has this digest.

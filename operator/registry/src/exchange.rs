@@ -31,6 +31,8 @@ const MAX_REDIRECTS: u32 = 3;
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
 /// How long one request may wait in total before its retries.
 const MAX_RETRY_WAIT: Duration = Duration::from_secs(5);
+/// How often a request is repeated that may have failed because too many were under way.
+const MAX_CROWDED_RETRIES: u32 = 2;
 
 /// The `Accept` header for a manifest. It has all four media types, because a registry returns a
 /// different digest if the client does not accept an index.
@@ -53,6 +55,23 @@ impl<'a> RegistryRequest<'a> {
 
     fn is_list(&self) -> bool {
         self.kind == RequestKind::Tags
+    }
+
+    /// Whether it sends a password to a token server, or checks one.
+    fn is_login(&self) -> bool {
+        self.kind == RequestKind::Token && !self.access.is_anonymous()
+    }
+
+    /// Whether this is how a registry or a proxy turns away a request too many, apart from a 429.
+    fn is_turned_away(&self, result: &Result<Reply, RegistryError>) -> bool {
+        match result {
+            Ok(reply) => reply.status == StatusCode::SERVICE_UNAVAILABLE,
+            // A password that may have arrived is not sent again.
+            Err(RegistryError::Transport { source, .. }) => {
+                !source.is_timeout() && (source.is_connect() || !self.is_login())
+            }
+            Err(_) => false,
+        }
     }
 
     /// The kind of delay that this request must wait for, besides [`DelayScope::All`].
@@ -145,12 +164,22 @@ impl Registry {
             None => (DelayScope::All, Priority::ImageCheck),
         };
         let mut waited = Duration::ZERO;
+        let mut crowded_retries = 0;
 
         loop {
             // A host has a pace, which is a gap between requests, once it has refused one.
             let pace = self.throttles().pace(&bucket, paced_scope);
             if let Some(pace) = &pace {
                 pace.wait_for_turn(priority).await;
+            }
+            let is_careful = crowded_retries > 0 && self.proxy.is_some();
+            let place = match self.patience {
+                Some(_) => Some(self.places.take(&host, is_careful).await),
+                None => None,
+            };
+            // The host may have refused another request while this one waited for its place.
+            if self.throttles().pace(&bucket, paced_scope).is_some_and(|pace| pace.is_paused()) {
+                continue;
             }
             let delayed_until = self.throttles().delayed_until(&bucket, scope, self.clock.now());
             if let Some(until) = delayed_until {
@@ -163,9 +192,26 @@ impl Registry {
             }
 
             let sent = Instant::now();
-            let reply = self.send_in_time(request, &host).await?;
+            let keeps_connection = place.as_ref().is_none_or(|place| place.keeps_connection);
+            let result = self.send_in_time(request, &host, keeps_connection).await;
             let now = self.clock.now();
-            let Some(throttling) = Throttling::in_reply(&reply, now) else {
+            let throttling =
+                result.as_ref().ok().and_then(|reply| Throttling::in_reply(reply, now));
+            if let Some(place) = place {
+                if throttling.is_some() {
+                    place.record_overload();
+                } else if request.is_turned_away(&result) {
+                    if place.record_overload() && crowded_retries < MAX_CROWDED_RETRIES {
+                        crowded_retries += 1;
+                        continue;
+                    }
+                } else if result.is_ok() {
+                    place.record_answer();
+                }
+            }
+
+            let reply = result?;
+            let Some(throttling) = throttling else {
                 if let Some(pace) = pace {
                     pace.speed_up();
                 }
@@ -201,8 +247,10 @@ impl Registry {
         &self,
         request: &RegistryRequest<'_>,
         host: &str,
+        keeps_connection: bool,
     ) -> Result<Reply, RegistryError> {
-        let sending = Box::pin(within(self.timeout, host, self.send(request, host)));
+        let sending =
+            Box::pin(within(self.timeout, host, self.send(request, host, keeps_connection)));
         match &self.proxy {
             Some(proxy) => proxy.send(&request.url, sending, |reply| reply.status).await,
             None => sending.await,
@@ -214,13 +262,14 @@ impl Registry {
         &self,
         request: &RegistryRequest<'_>,
         host: &str,
+        keeps_connection: bool,
     ) -> Result<Reply, RegistryError> {
         let kind = request.kind;
-        let mut response = self.build_request(request).send().await;
+        let mut response = self.build_request(request, keeps_connection).send().await;
         // A server may close an idle connection just as a request is sent on it. A login is not
         // repeated, because a wrong password must count only once.
         if kind != RequestKind::Token && response.as_ref().is_err_and(is_connection_lost) {
-            response = self.build_request(request).send().await;
+            response = self.build_request(request, keeps_connection).send().await;
         }
         let response = response.map_err(|error| transport_error(host, kind, error))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
@@ -253,9 +302,16 @@ impl Registry {
     }
 
     /// Adds the headers and the authorization to a request.
-    fn build_request(&self, request: &RegistryRequest<'_>) -> reqwest::RequestBuilder {
+    fn build_request(
+        &self,
+        request: &RegistryRequest<'_>,
+        keeps_connection: bool,
+    ) -> reqwest::RequestBuilder {
         let RegistryRequest { kind, method, url, access } = request;
-        let builder = self.http.request(method.clone(), url.clone());
+        let mut builder = self.http.request(method.clone(), url.clone());
+        if !keeps_connection {
+            builder = builder.header(header::CONNECTION, "close");
+        }
         let builder = match kind {
             RequestKind::Manifest => builder.header(header::ACCEPT, MANIFEST_TYPES),
             RequestKind::Tags => builder
@@ -322,7 +378,7 @@ fn pause_for_person(
     requested_wait: Option<Duration>,
 ) -> bool {
     pace.slow_down(sent);
-    let is_login = request.kind == RequestKind::Token && !request.access.is_anonymous();
+    let is_login = request.is_login();
     let refusal = Refusal { requested_wait, is_login, since: pace.refusing_since() };
 
     let Some(pause) = patience.pause_after(refusal) else {

@@ -94,7 +94,7 @@ impl Registry {
         credential: Option<PullCredential>,
     ) -> Result<Option<(String, Access)>, RegistryError> {
         let credential = credential.as_ref();
-        let session = self.sessions.take(image, credential);
+        let session = self.sessions.get(image, credential);
         // Listing tags uses the same session, so its page size must be kept. So must its start,
         // from which its lifetime counts.
         let page_size = session.as_ref().map_or(DEFAULT_PAGE_SIZE, |session| session.page_size);
@@ -102,13 +102,16 @@ impl Registry {
         let cached_access = session.map(|session| session.access);
 
         let head = self.authenticated_head(image, credential, cached_access);
-        match self.with_timeout(image.host(), head).await? {
-            ImagePresence::Found { digest, access } => {
+        match self.with_timeout(image.host(), head).await {
+            Ok(ImagePresence::Found { digest, access }) => {
                 let session = RepositorySession { access: access.clone(), page_size, started };
                 self.sessions.put(image, credential, session);
                 Ok(Some((digest, access)))
             }
-            ImagePresence::Missing => Ok(None),
+            failed => {
+                self.sessions.take(image, credential);
+                failed.map(|_| None)
+            }
         }
     }
 
@@ -137,7 +140,6 @@ impl Registry {
         self.with_timeout(image.host(), head).await
     }
 
-    /// Sends the HEAD, and authenticates if `cached_access` is missing or no longer accepted.
     async fn authenticated_head(
         &self,
         image: &Image,
@@ -145,18 +147,8 @@ impl Registry {
         cached_access: Option<Access>,
     ) -> Result<ImagePresence, RegistryError> {
         let base = self.base_url(image.host(), RequestKind::Manifest)?;
-        let mut access = cached_access.unwrap_or_else(|| Access::anonymous(&base, credential));
-        let mut reply = self.probe(&base, image, &access).await?;
-        // Some registries refuse an expired token without a challenge.
-        if reply.status.is_client_error() && !access.is_anonymous() {
-            access = Access::anonymous(&base, credential);
-            reply = self.probe(&base, image, &access).await?;
-        }
-        if reply.status == StatusCode::UNAUTHORIZED {
-            access = self.authenticate(&base, reply, image, credential).await?;
-            reply = self.probe(&base, image, &access).await?;
-        }
-
+        let (reply, access) =
+            self.probe_with_login(Method::HEAD, &base, image, credential, cached_access).await?;
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(ImagePresence::Missing);
         }
@@ -171,15 +163,40 @@ impl Registry {
         Ok(ImagePresence::Found { digest, access })
     }
 
-    /// Sends a HEAD, or a GET if the registry does not support HEAD.
+    /// Asks for the image's manifest, and authenticates if `cached_access` is missing or no longer
+    /// accepted.
+    pub(super) async fn probe_with_login(
+        &self,
+        method: Method,
+        base: &Url,
+        image: &Image,
+        credential: Option<&PullCredential>,
+        cached_access: Option<Access>,
+    ) -> Result<(Reply, Access), RegistryError> {
+        let mut access = cached_access.unwrap_or_else(|| Access::anonymous(base, credential));
+        let mut reply = self.probe(method.clone(), base, image, &access).await?;
+        // Some registries refuse an expired token without a challenge.
+        if reply.status.is_client_error() && !access.is_anonymous() {
+            access = Access::anonymous(base, credential);
+            reply = self.probe(method.clone(), base, image, &access).await?;
+        }
+        if reply.status == StatusCode::UNAUTHORIZED {
+            access = self.authenticate(base, reply, image, credential).await?;
+            reply = self.probe(method, base, image, &access).await?;
+        }
+        Ok((reply, access))
+    }
+
+    /// Asks for the image's manifest, with a GET if the registry does not support the method.
     async fn probe(
         &self,
+        method: Method,
         base: &Url,
         image: &Image,
         access: &Access,
     ) -> Result<Reply, RegistryError> {
         let reply =
-            self.request_manifest(Method::HEAD, base, image, image.tag_or_digest(), access).await?;
+            self.request_manifest(method, base, image, image.tag_or_digest(), access).await?;
         if reply.status != StatusCode::METHOD_NOT_ALLOWED {
             return Ok(reply);
         }

@@ -91,6 +91,10 @@ impl Image {
         &self.registry
     }
 
+    pub fn is_on_docker_hub(&self) -> bool {
+        matches!(self.host(), "index.docker.io" | DOCKER_HUB_API_HOST)
+    }
+
     /// The path without a leading slash.
     pub fn repository(&self) -> &str {
         &self.repository

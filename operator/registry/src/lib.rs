@@ -34,6 +34,7 @@ mod manifest;
 mod pace;
 mod paging;
 mod patience;
+mod places;
 mod pull_secret;
 mod realm;
 mod reply;

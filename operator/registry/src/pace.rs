@@ -100,6 +100,10 @@ impl HostPace {
         state.gap < MIN_GAP && state.paused_until <= Instant::now()
     }
 
+    pub(super) fn is_paused(&self) -> bool {
+        self.state().paused_until > Instant::now()
+    }
+
     /// Waits until a request may be sent.
     pub(super) async fn wait_for_turn(&self, priority: Priority) {
         let is_list = priority == Priority::List;

@@ -22,6 +22,7 @@ struct SessionKey {
     credential_id: Option<[u8; 32]>,
 }
 
+#[derive(Clone)]
 pub(super) struct RepositorySession {
     pub(super) access: Access,
     pub(super) page_size: usize,
@@ -31,14 +32,30 @@ pub(super) struct RepositorySession {
 #[derive(Default)]
 pub(super) struct Sessions(Mutex<HashMap<SessionKey, RepositorySession>>);
 
+impl RepositorySession {
+    fn is_current(&self) -> bool {
+        self.started.elapsed() < SESSION_LIFETIME
+    }
+}
+
 impl Sessions {
+    /// Returns a session and leaves it, for the requests that are under way at the same time.
+    pub(super) fn get(
+        &self,
+        image: &Image,
+        credential: Option<&PullCredential>,
+    ) -> Option<RepositorySession> {
+        let session = self.all().get(&session_key(image, credential)).cloned();
+        session.filter(RepositorySession::is_current)
+    }
+
     /// Removes a session and returns it. Only a poll that succeeds puts it back.
     pub(super) fn take(
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Option<RepositorySession> {
-        self.unexpired().remove(&session_key(image, credential))
+        self.all().remove(&session_key(image, credential)).filter(RepositorySession::is_current)
     }
 
     pub(super) fn put(
@@ -47,13 +64,16 @@ impl Sessions {
         credential: Option<&PullCredential>,
         session: RepositorySession,
     ) {
-        self.unexpired().insert(session_key(image, credential), session);
+        let mut sessions = self.all();
+        // Looking at all sessions for each poll would cost the square of the repositories.
+        if sessions.len() == sessions.capacity() {
+            sessions.retain(|_, session| session.is_current());
+        }
+        sessions.insert(session_key(image, credential), session);
     }
 
-    fn unexpired(&self) -> MutexGuard<'_, HashMap<SessionKey, RepositorySession>> {
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.retain(|_, session| session.started.elapsed() < SESSION_LIFETIME);
-        sessions
+    fn all(&self) -> MutexGuard<'_, HashMap<SessionKey, RepositorySession>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -51,10 +51,7 @@ impl Registry {
         filters: &[TagFilter],
     ) -> Result<Option<Vec<Versions>>, RegistryError> {
         let list = self.list_all_pages(image, credential.as_ref(), filters);
-        match tokio::time::timeout(LIST_TIMEOUT, list).await {
-            Ok(result) => result,
-            Err(_) => Err(RegistryError::deadline(image.host(), LIST_TIMEOUT)),
-        }
+        self.within_unless_patient(LIST_TIMEOUT, image.host(), list).await
     }
 
     /// Lists the repository with one credential. It continues the session of the last poll, which

@@ -82,6 +82,7 @@ async fn wait_for_controllers(run: &Run<'_>, cluster: &Cluster, marked: &[&Workl
         while let Ok(Some(live)) = cluster.read_workload(key, &cli.annotation_prefix).await
             && live.awaits_controller
         {
+            #[expect(clippy::disallowed_methods, reason = "the pace of a poll")]
             sleep(POLL_INTERVAL).await;
         }
     });

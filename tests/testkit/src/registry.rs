@@ -19,7 +19,10 @@ use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-pub use self::{distribution::Distribution, front::Front};
+pub use self::{
+    distribution::Distribution,
+    front::{Front, Load, Overload},
+};
 use crate::{
     TestbedError,
     cluster::{Cluster, chain},

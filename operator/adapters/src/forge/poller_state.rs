@@ -174,7 +174,8 @@ impl PollerState {
     /// that it has marked, with their followers.
     pub(super) fn mark_overdue(&mut self, now: Timestamp) -> Vec<(RepoSlug, Vec<String>)> {
         let mut overdue = Vec::new();
-        for (_, repo) in self.queue.iter().take_while(|(due, _)| between(*due, now) > MAX_POLL_DELAY)
+        for (_, repo) in
+            self.queue.iter().take_while(|(due, _)| between(*due, now) > MAX_POLL_DELAY)
         {
             if let Some(entry) = self.repositories.get_mut(repo)
                 && let Some(last_poll) = entry.last_poll.as_mut()

@@ -14,7 +14,10 @@ use belay_connect::{
     helm_record::{StorageDriver, UnsupportedDriver},
     kubeconfig,
 };
-use kube::{Client, config::AuthInfo};
+use http::{HeaderValue, Request, header::ACCEPT_ENCODING};
+use kube::{Client, client::Body, config::AuthInfo};
+use tower::ServiceExt as _;
+use tower_http::decompression::Decompression;
 
 use crate::{
     cli::cluster::{ClusterArgs, Redacted},
@@ -89,6 +92,7 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         belay_connect::TransportOptions { agent: &agent, proxy, retry_for, uses_http2: true };
     let service = belay_connect::build_transport(&endpoint.config, options)
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
+    let service = Decompression::new(service).map_request(keep_watch_uncompressed);
 
     // Helm has no `--cluster`, so a suggested command also names that cluster's server.
     let mut repeated = args.clone();
@@ -108,6 +112,14 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
             environment.get("HELM_DRIVER").map(String::as_str),
         ),
     })
+}
+
+/// A proxy that compresses a watch holds its events back.
+fn keep_watch_uncompressed(mut request: Request<Body>) -> Request<Body> {
+    if request.uri().query().is_some_and(|query| query.contains("watch=true")) {
+        request.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+    }
+    request
 }
 
 /// Groups the values of `--as-user-extra` by their keys.

@@ -16,7 +16,11 @@ use belay_engine::{
     order::Order,
     workload::{WorkloadKind, WorkloadObject},
 };
+use belay_render_rules::kept::is_higher;
 use kube::{ResourceExt as _, api::DynamicObject};
+
+/// Of how many other workloads a verb about one target reads the Releases.
+const MAX_OTHER_HISTORIES: usize = 5;
 
 /// A workload of the namespace, followed or not.
 #[derive(Debug, Clone)]
@@ -77,6 +81,22 @@ impl Neighbour {
         })
     }
 
+    fn name(&self) -> &str {
+        self.kind_and_name.split_once('/').map_or("", |(_, name)| name)
+    }
+
+    fn differs_from(&self, other: &Self) -> bool {
+        other.images.iter().any(|image| self.tag_instead_of(image).is_some())
+            || self.images.iter().any(|image| other.tag_instead_of(image).is_some())
+    }
+
+    fn is_ahead_of(&self, other: &Self) -> bool {
+        other.images.iter().any(|image| {
+            let Some(tag) = self.tag_instead_of(image) else { return false };
+            is_higher(&Order::default(), &format!("image:{tag}"), &image.to_string())
+        })
+    }
+
     fn setting(&self, key: AnnotationKey) -> Option<&str> {
         let (_, value) = self.settings.iter().find(|(own, _)| *own == key)?;
         Some(value)
@@ -110,18 +130,44 @@ impl fmt::Display for LeftBehind {
     }
 }
 
+/// The targets whose Releases decide the notes about the workload or target `name`: itself, and a
+/// few that run another tag. None is needed if no workload does.
+pub fn histories_for<'a>(workloads: &'a [Neighbour], name: &str) -> Vec<&'a str> {
+    let own = workloads.iter().find(|workload| workload.target.as_deref() == Some(name));
+    let Some(own) = own.or_else(|| workloads.iter().find(|workload| workload.name() == name))
+    else {
+        return Vec::new();
+    };
+
+    let mut others: Vec<_> = workloads.iter().filter(|other| other.differs_from(own)).collect();
+    let own_target = own.target.as_deref().filter(|_| !others.is_empty());
+    others.retain(|other| should_agree(other, own));
+    // Those with a higher version are the likeliest to have run this one.
+    others.sort_by_cached_key(|other| !other.is_ahead_of(own));
+    let targets = others.into_iter().filter_map(|other| other.target.as_deref());
+    targets.take(MAX_OTHER_HISTORIES).chain(own_target).collect()
+}
+
 /// Whether any workload runs another version of a target's image. If none does, the caller need not
 /// read any Release.
 pub fn versions_differ(workloads: &[Neighbour]) -> bool {
     let images = workloads.iter().flat_map(|workload| &workload.images);
+    let distinct: HashMap<_, _> = images.map(|image| (image.to_string(), image)).collect();
     let mut targets = workloads.iter().filter(|workload| workload.target.is_some());
-    targets.any(|target| images.clone().any(|image| target.tag_instead_of(image).is_some()))
+    targets.any(|target| distinct.values().any(|image| target.tag_instead_of(image).is_some()))
+}
+
+/// The images of a Release that has run, each with the name of its target.
+pub fn past_images(release: &Release) -> Vec<(String, ImageRef)> {
+    let ran = images(release).iter().filter(|_| last_activation(release).is_some());
+    let parsed = ran.filter_map(|recorded| recorded.asked.parse().ok());
+    parsed.map(|image| (release.config().target_name.clone(), image)).collect()
 }
 
 /// An image that a followed workload has run.
 struct PastImage<'a> {
     workload: &'a Neighbour,
-    image: ImageRef,
+    image: &'a ImageRef,
 }
 
 /// A followed workload that has moved on from a tag that another workload still runs.
@@ -134,10 +180,10 @@ struct MovedOn<'a> {
 /// Returns a note for each workload that runs a version which a target has left.
 pub fn find(
     workloads: &[Neighbour],
-    releases: &[Release],
+    past_images: &[(String, ImageRef)],
     prefix: &AnnotationPrefix,
 ) -> Vec<LeftBehind> {
-    let past_images = past_images_by_tag(workloads, releases);
+    let past_images = past_images_by_tag(workloads, past_images);
 
     let mut notes = Vec::new();
     // After a rollback, each of two workloads runs a version that the other has run. One note is
@@ -156,11 +202,7 @@ pub fn find(
         let involved = ahead.iter().map(|moved| moved.workload).chain([behind]);
         notes.push(LeftBehind {
             targets: involved.filter_map(|workload| workload.target.clone()).collect(),
-            name: behind
-                .kind_and_name
-                .split_once('/')
-                .map(|(_, name)| name.to_owned())
-                .unwrap_or_default(),
+            name: behind.name().to_owned(),
             text: format!(
                 "{} runs {}, but {} runs {}; {}",
                 behind.kind_and_name,
@@ -176,7 +218,7 @@ pub fn find(
 
 fn past_images_by_tag<'a>(
     workloads: &'a [Neighbour],
-    releases: &[Release],
+    past_images: &'a [(String, ImageRef)],
 ) -> HashMap<String, Vec<PastImage<'a>>> {
     let by_target: HashMap<_, _> = workloads
         .iter()
@@ -184,13 +226,10 @@ fn past_images_by_tag<'a>(
         .collect();
 
     let mut by_tag: HashMap<String, Vec<PastImage<'a>>> = HashMap::new();
-    for release in releases.iter().filter(|release| last_activation(release).is_some()) {
-        let Some(&workload) = by_target.get(release.config().target_name.as_str()) else {
-            continue;
-        };
-        for recorded in images(release) {
-            let Ok(image) = recorded.asked.parse::<ImageRef>() else { continue };
-            let Some(tag) = image.tag() else { continue };
+    for (target, image) in past_images {
+        if let Some(&workload) = by_target.get(target.as_str())
+            && let Some(tag) = image.tag().filter(|_| workload.tag_instead_of(image).is_some())
+        {
             by_tag.entry(tag.to_owned()).or_default().push(PastImage { workload, image });
         }
     }
@@ -273,7 +312,7 @@ mod tests {
         Neighbour::from_object(kind, from_value(object).unwrap(), &AnnotationPrefix::default())
     }
 
-    fn has_run(target: &str, image: &str) -> Release {
+    fn has_run(target: &str, image: &str) -> (String, ImageRef) {
         let release = json!({
             "metadata": {}, "config": { "targetName": target, "revisions": [] },
             "status": {
@@ -281,7 +320,7 @@ mod tests {
                 "activations": [{ "ordinal": 1, "startTime": "2026-01-01T00:00:00Z" }],
             },
         });
-        from_value(release).unwrap()
+        past_images(&from_value(release).unwrap()).remove(0)
     }
 
     #[rstest]
@@ -360,6 +399,25 @@ mod tests {
             advice(&api.unwrap(), &tidy.unwrap(), &AnnotationPrefix::default()),
             format!("to keep them on one version, give both belay.dev/group: app, and {expected}")
         );
+    }
+
+    /// The workloads are called 0, 1 and so on, and run these minor versions.
+    #[rstest]
+    #[case::all_agree(&[3, 3, 3], &[])]
+    #[case::one_lags(&[3, 3, 2, 3], &["2", "0"])]
+    #[case::it_lags_itself(&[2, 3, 3, 3, 3, 3, 3, 3], &["1", "2", "3", "4", "5", "0"])]
+    #[case::higher_versions_first(&[2, 1, 1, 1, 1, 1, 10], &["6", "1", "2", "3", "4", "0"])]
+    fn the_note_of_one_target_needs_at_most_five_other_histories(
+        #[case] versions: &[u8],
+        #[case] expected: &[&str],
+    ) {
+        let followed = json!({ "belay.dev/repo": "acme/api" });
+        let workloads = versions.iter().enumerate().filter_map(|(name, minor)| {
+            let image = format!("r.io/api:3.{minor}");
+            workload(WorkloadKind::Deployment, &name.to_string(), &image, json!({}), &followed)
+        });
+
+        assert_eq!(histories_for(&workloads.collect::<Vec<_>>(), "0"), expected);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How many objects one request of a paged list asks for.
-const PAGE_SIZE: u32 = 500;
+pub(super) const PAGE_SIZE: u32 = 500;
 
 impl Cluster {
     /// Runs one request with the timeout from `--request-timeout`. `attempt` names it in errors,
@@ -91,16 +91,26 @@ impl Cluster {
         namespace: Option<&str>,
         selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
-        let mut params = ListParams::default().limit(PAGE_SIZE);
-        params.label_selector = selector.map(str::to_owned);
+        self.list_as(kind, namespace, selecting(selector, None), Some).await
+    }
 
-        let mut objects = Vec::new();
+    /// Lists a kind page by page, and keeps only what `convert` makes of each object. As JSON, a
+    /// long list takes many times the memory.
+    pub async fn list_as<T, I: IntoIterator<Item = T>>(
+        &self,
+        kind: &ApiResource,
+        namespace: Option<&str>,
+        params: ListParams,
+        mut convert: impl FnMut(DynamicObject) -> I,
+    ) -> Result<Vec<T>, Error> {
+        let mut params = params.limit(PAGE_SIZE);
+        let mut converted = Vec::new();
         loop {
             let page = self.list_page(kind, namespace, &params).await?;
-            objects.extend(page.items);
+            converted.extend(page.items.into_iter().flat_map(&mut convert));
             match page.metadata.continue_ {
                 Some(token) if !token.is_empty() => params = params.continue_token(&token),
-                _ => return Ok(objects),
+                _ => return Ok(converted),
             }
         }
     }
@@ -160,6 +170,12 @@ impl Cluster {
             None => Api::all_with(client, kind),
         }
     }
+}
+
+/// Selects objects by their labels and their name, as far as these are given.
+pub fn selecting(labels: Option<&str>, name: Option<&str>) -> ListParams {
+    let field_selector = name.map(|name| format!("metadata.name={name}"));
+    ListParams { label_selector: labels.map(str::to_owned), field_selector, ..Default::default() }
 }
 
 /// Returns the API resource of a statically known type.

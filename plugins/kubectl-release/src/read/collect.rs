@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, fmt::Debug};
 
-use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
+use belay_api::{ReleaseTarget, Rollback, target::Workload};
 use belay_engine::slim::Pod;
 use futures::{future::join_all, join};
 use k8s_openapi::{
@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use super::{
     api::{api_resource, deserialize_object},
     fact::{Fact, UnknownReason},
+    group::SharedFleet,
     object::Object,
     slim::ReplicaSet,
     snapshot::{Snapshot, SnapshotParts},
@@ -40,6 +41,17 @@ impl Cluster {
         name: &str,
         parts: SnapshotParts,
     ) -> Snapshot {
+        self.read_snapshot_among(namespace, name, parts, &SharedFleet::new()).await
+    }
+
+    /// Like [`Self::read_snapshot`], for a caller that reads many snapshots of one namespace.
+    pub async fn read_snapshot_among(
+        &self,
+        namespace: &str,
+        name: &str,
+        parts: SnapshotParts,
+        fleet: &SharedFleet,
+    ) -> Snapshot {
         // Each step's future is large. Boxing them keeps the futures of all callers small.
         let mut snapshot = Box::pin(self.read_target(namespace, name, parts)).await;
 
@@ -48,7 +60,7 @@ impl Cluster {
         {
             let prefix_flag = None;
             let prefix = snapshot.prefix(prefix_flag);
-            snapshot.group = Box::pin(self.read_group(namespace, workload, &prefix)).await;
+            snapshot.group = Box::pin(self.read_group(namespace, workload, &prefix, fleet)).await;
         }
         if parts.operator {
             Box::pin(self.add_write_access(&mut snapshot)).await;
@@ -58,6 +70,9 @@ impl Cluster {
         }
         if parts.surroundings && snapshot.target().is_some() {
             Box::pin(self.add_surroundings(&mut snapshot)).await;
+        }
+        if parts.neighbours && snapshot.target().is_some() {
+            Box::pin(self.add_neighbours(&mut snapshot)).await;
         }
         snapshot
     }
@@ -111,7 +126,7 @@ impl Cluster {
         // Each kind of record names its target in a different field.
         let (workload_parts, releases, rollbacks, policies, operator_deployments, lease) = join!(
             self.read_workload_parts(namespace, name, workload_ref, parts),
-            self.list_records::<Release>(namespace, name, "config.targetName", parts.releases),
+            self.list_releases(namespace, name, parts.releases),
             self.list_records::<Rollback>(
                 namespace,
                 name,

@@ -4,12 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, target::TargetStatus};
 use belay_engine::{plan::pipeline_label, workload::WorkloadKind};
-use futures::{StreamExt as _, future::join_all, stream};
+use futures::{
+    StreamExt as _,
+    future::{join_all, try_join_all},
+    stream,
+};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::DynamicObject};
 
 use super::{
-    api::{api_resource, is_bad_request, workload_resource},
+    api::{api_resource, is_bad_request, selecting, workload_resource},
     fact::{Fact, UnknownReason},
     lease::Operators,
     namespaced_name::NamespacedName,
@@ -82,7 +86,7 @@ pub struct Fleet {
     /// The targets, sorted by namespace and name.
     pub targets: Vec<ListedTarget>,
     /// An error for each listed object that this version cannot parse.
-    pub parse_errors: Vec<String>,
+    pub parse_errors: BTreeMap<NamespacedName, String>,
     /// The targets' operators. It is empty until [`Cluster::check_operators`] has run.
     pub operators: Operators,
 }
@@ -118,11 +122,48 @@ impl Cluster {
         depth: Depth,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Fleet, Error> {
-        let objects = self.list_targets(namespace, selector).await?;
+        self.read_fleet_named(namespace, None, selector, depth, prefix).await
+    }
+
+    /// Reads the `changed` targets of a fleet again, and leaves the others as they are.
+    pub async fn update_fleet(
+        &self,
+        fleet: &mut Fleet,
+        changed: &BTreeSet<NamespacedName>,
+        selector: Option<&str>,
+        depth: Depth,
+        prefix: Option<&AnnotationPrefix>,
+    ) -> Result<(), Error> {
+        let reads = changed.iter().map(|NamespacedName { namespace, name }| {
+            self.read_fleet_named(Some(namespace), Some(name), selector, depth, prefix)
+        });
+        let parts = try_join_all(reads).await?;
+
+        let name_of = |listed: &ListedTarget| NamespacedName::from_object(&listed.target.value);
+        fleet.targets.retain(|listed| !changed.contains(&name_of(listed)));
+        fleet.parse_errors.retain(|target, _| !changed.contains(target));
+        for part in parts {
+            fleet.targets.extend(part.targets);
+            fleet.parse_errors.extend(part.parse_errors);
+        }
+        // This is the API server's order.
+        fleet.targets.sort_by_cached_key(|listed| name_of(listed).to_string());
+        Ok(())
+    }
+
+    async fn read_fleet_named(
+        &self,
+        namespace: Option<&str>,
+        name: Option<&str>,
+        selector: Option<&str>,
+        depth: Depth,
+        prefix: Option<&AnnotationPrefix>,
+    ) -> Result<Fleet, Error> {
+        let objects = self.list_targets_named(namespace, name, selector).await?;
 
         let mut fleet = Fleet::default();
         for object in objects {
-            let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
+            let name = NamespacedName::from_object(&object);
             match Object::<ReleaseTarget>::parse(object) {
                 Ok(target) => {
                     fleet.targets.push(ListedTarget {
@@ -133,7 +174,8 @@ impl Cluster {
                     });
                 }
                 Err(error) => {
-                    fleet.parse_errors.push(format!("releasetarget {name}: {}", error.message));
+                    let message = format!("releasetarget {name}: {}", error.message);
+                    fleet.parse_errors.insert(name, message);
                 }
             }
         }
@@ -177,11 +219,21 @@ impl Cluster {
         namespace: Option<&str>,
         selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
+        self.list_targets_named(namespace, None, selector).await
+    }
+
+    async fn list_targets_named(
+        &self,
+        namespace: Option<&str>,
+        name: Option<&str>,
+        selector: Option<&str>,
+    ) -> Result<Vec<DynamicObject>, Error> {
         let resource = api_resource::<ReleaseTarget>();
-        let mut targets = self.list_all(&resource, namespace, None).await?;
+        let list = |labels| self.list_as(&resource, namespace, selecting(labels, name), Some);
+        let mut targets = list(None).await?;
         let Some(labels) = selector else { return Ok(targets) };
 
-        let labelled = match self.list_all(&resource, namespace, selector).await {
+        let labelled = match list(selector).await {
             Err(error) if is_bad_request(&error) => {
                 return Err(Error::usage(format!("-l {labels:?}: {}", error.message)));
             }
@@ -196,12 +248,13 @@ impl Cluster {
         // the selector.
         let mut matching_by_kind = BTreeMap::new();
         for kind in WorkloadKind::FOLLOWABLE {
-            if targets.iter().filter_map(workload_of).any(|workload| workload.kind == kind.as_str())
-            {
-                let listed = self.list_all(&workload_resource(kind), namespace, selector).await?;
-                let matching: BTreeSet<_> =
-                    listed.iter().map(NamespacedName::from_object).collect();
-                matching_by_kind.insert(kind.as_str(), matching);
+            let mut workloads = targets.iter().filter_map(workload_of);
+            if let Some(workload) = workloads.find(|workload| workload.kind == kind.as_str()) {
+                let params = selecting(selector, name.map(|_| workload.name));
+                let name_of = |object| Some(NamespacedName::from_object(&object));
+                let matching =
+                    self.list_as(&workload_resource(kind), namespace, params, name_of).await?;
+                matching_by_kind.insert(kind.as_str(), BTreeSet::from_iter(matching));
             }
         }
 
@@ -218,9 +271,9 @@ impl Cluster {
         prefix: &AnnotationPrefix,
     ) -> Result<Vec<Release>, Error> {
         let label = pipeline_label(prefix);
-        let listed = self.list_all(&api_resource::<Release>(), namespace, Some(&label)).await?;
-        let releases = listed.into_iter().filter_map(|object| object.try_parse::<Release>().ok());
-        Ok(releases.filter(is_active).collect())
+        let if_active = |object: DynamicObject| object.try_parse().ok().filter(is_active);
+        let params = selecting(Some(&label), None);
+        self.list_as(&api_resource::<Release>(), namespace, params, if_active).await
     }
 
     /// Reads the workload of each target into its field `live`.

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use belay_api::AnnotationPrefix;
 use belay_engine::{judge::pulled_digest, slim::Pod, workload::WorkloadKind};
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, future::join_all, stream};
 use k8s_openapi::api::core::v1 as core;
 use kube::{ResourceExt as _, api::ListParams};
 
 use super::{
-    api::{api_resource, workload_resource},
+    api::{PAGE_SIZE, api_resource, selecting, workload_resource},
     registries::Deadline,
 };
 use crate::{
@@ -19,7 +19,6 @@ use crate::{
 };
 
 const CONCURRENT_LISTS: usize = 8;
-const PAGE_SIZE: u32 = 500;
 
 impl Cluster {
     /// Lists the images of all kinds of workloads. It also returns the error for each kind that the
@@ -30,15 +29,17 @@ impl Cluster {
         selector: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> Result<(Vec<ImageUse>, Vec<Error>), Error> {
+        let lists = WorkloadKind::ALL.map(async |kind| {
+            let params = selecting(selector, None);
+            let find_uses = |object| ImageUse::find_all(&object, prefix);
+            self.list_as(&workload_resource(kind), namespace, params, find_uses).await
+        });
+
         let mut uses = Vec::new();
         let mut refusals = Vec::new();
-        for kind in WorkloadKind::ALL {
-            match self.list_all(&workload_resource(kind), namespace, selector).await {
-                Ok(objects) => {
-                    uses.extend(
-                        objects.into_iter().flat_map(|object| ImageUse::find_all(&object, prefix)),
-                    );
-                }
+        for listed in join_all(lists).await {
+            match listed {
+                Ok(listed) => uses.extend(listed),
                 Err(error) if error.class == ErrorClass::Forbidden => refusals.push(error),
                 Err(error) => return Err(error),
             }
@@ -62,10 +63,8 @@ impl Cluster {
     ) -> Result<Vec<String>, Error> {
         let workloads = CheckedWorkloads::new(uses);
         let api = self.api(&api_resource::<core::Pod>(), namespace);
-        let mut params = ListParams::default()
-            .limit(PAGE_SIZE)
-            .fields("status.phase!=Succeeded,status.phase!=Failed");
-        params.label_selector = selector.map(str::to_owned);
+        let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
+        let mut params = selecting(selector, None).limit(PAGE_SIZE).fields(unfinished);
 
         let mut names = Vec::new();
         loop {

@@ -49,8 +49,10 @@ pub struct SnapshotParts {
     pub group: bool,
     /// A snapshot of each member of its group, with its Releases. Planning a rollback needs them.
     pub member_snapshots: bool,
-    /// The migration's Job, the autoscaler, the workloads left behind, and the namespace's hold.
+    /// The migration's Job, and the namespace's hold.
     pub surroundings: bool,
+    /// The autoscaler and the workloads left behind. Finding them lists the whole namespace.
+    pub neighbours: bool,
     /// Whether its operator runs.
     pub lease: bool,
 }

@@ -14,18 +14,20 @@ use k8s_openapi::api::{
     batch::v1::Job,
     core::v1::{Namespace, Pod},
 };
-use kube::{ResourceExt as _, api::ListParams};
+use kube::{
+    ResourceExt as _,
+    api::{DynamicObject, ListParams},
+};
 
 use super::{
     api::{api_resource, workload_resource},
-    object::Object,
     snapshot::{MigrationJob, Snapshot},
 };
 use crate::{
     Cluster,
     facts::{
         autoscaler::AtMaximum,
-        left_behind::{self, LeftBehind, Neighbour, versions_differ},
+        left_behind::{self, LeftBehind, Neighbour, histories_for, past_images, versions_differ},
         obstacle::is_stopped_by_migration,
     },
 };
@@ -39,19 +41,23 @@ impl Cluster {
         // `--annotation-prefix` says.
         let prefix_flag = None;
         let prefix = snapshot.prefix(prefix_flag);
-        let (job, at_maximum, mut left_behind, is_frozen) = join!(
+        let (job, is_frozen) = join!(
             self.read_migration_job(snapshot, &prefix),
-            self.find_autoscaler_at_maximum(snapshot),
-            self.find_left_behind(&snapshot.namespace, &prefix),
             self.is_frozen(&snapshot.namespace, &prefix)
         );
-        left_behind.retain(|workload| workload.concerns(&snapshot.name));
-        left_behind.truncate(MAX_LEFT_BEHIND);
-
         snapshot.migration_job = job;
-        snapshot.autoscaler_at_maximum = at_maximum;
-        snapshot.left_behind = left_behind;
         snapshot.is_frozen = is_frozen == Some(true);
+    }
+
+    pub(super) async fn add_neighbours(&self, snapshot: &mut Snapshot) {
+        let prefix_flag = None;
+        let prefix = snapshot.prefix(prefix_flag);
+        (snapshot.autoscaler_at_maximum, snapshot.left_behind) = join!(
+            self.find_autoscaler_at_maximum(snapshot),
+            self.find_left_behind(&snapshot.namespace, Some(&snapshot.name), &prefix),
+        );
+        snapshot.left_behind.retain(|workload| workload.concerns(&snapshot.name));
+        snapshot.left_behind.truncate(MAX_LEFT_BEHIND);
     }
 
     /// Returns the newest Job that migrates to one of the waiting versions.
@@ -105,32 +111,35 @@ impl Cluster {
     }
 
     /// Finds the workloads of a namespace that ran a target's image, and now run another version.
+    /// With a `name`, it reads only the few Releases that matter to that target or workload.
     pub async fn find_left_behind(
         &self,
         namespace: &str,
+        name: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> Vec<LeftBehind> {
-        let unfiltered = ListParams::default();
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
-            let resource = workload_resource(kind);
-            let listed =
-                self.list(&resource, Some(namespace), &unfiltered).await.unwrap_or_default();
-            let neighbours = listed
-                .into_iter()
-                .filter_map(|object| Neighbour::from_object(kind, object, prefix));
-            neighbours.collect::<Vec<_>>()
+            let parse = |object| Neighbour::from_object(kind, object, prefix);
+            self.list_as(&workload_resource(kind), Some(namespace), ListParams::default(), parse)
+                .await
         });
-        let workloads: Vec<_> = join_all(lists).await.into_iter().flatten().collect();
-        if !versions_differ(&workloads) {
-            return Vec::new();
-        }
+        let workloads: Vec<_> = join_all(lists).await.into_iter().flatten().flatten().collect();
 
-        let listed = self
-            .list(&api_resource::<Release>(), Some(namespace), &unfiltered)
-            .await
-            .unwrap_or_default();
-        let parsed = listed.into_iter().filter_map(|object| Object::<Release>::parse(object).ok());
-        let releases: Vec<_> = parsed.map(|release| release.value).collect();
-        left_behind::find(&workloads, &releases, prefix)
+        let mut ran = Vec::new();
+        if let Some(name) = name {
+            let targets = histories_for(&workloads, name).into_iter();
+            let reads = targets.map(|target| self.list_releases(namespace, target, true));
+            for releases in join_all(reads).await {
+                ran.extend(releases.objects.values().flat_map(past_images));
+            }
+        } else if versions_differ(&workloads) {
+            let parse = |object: DynamicObject| {
+                object.try_parse().map(|release| past_images(&release)).unwrap_or_default()
+            };
+            let kind = api_resource::<Release>();
+            let listed = self.list_as(&kind, Some(namespace), ListParams::default(), parse).await;
+            ran = listed.unwrap_or_default();
+        }
+        left_behind::find(&workloads, &ran, prefix)
     }
 }

@@ -15,7 +15,7 @@ use kube::{
 };
 
 use super::{
-    api::{api_resource, resource_name, workload_resource},
+    api::{api_resource, resource_name, selecting, workload_resource},
     fact::Fact,
     snapshot::Snapshot,
 };
@@ -105,8 +105,7 @@ impl Cluster {
         let lists = WorkloadKind::FOLLOWABLE.map(async |kind| {
             let kind_prefix = format!("{}.", kind.singular());
             let name = name.map(|name| name.trim_start_matches(&kind_prefix));
-            let field_selector = name.map(|name| format!("metadata.name={name}"));
-            let params = ListParams { field_selector, ..ListParams::default() };
+            let params = selecting(None, name);
             self.list(&workload_resource(kind), namespace, &params).await.unwrap_or_default()
         });
 
@@ -172,8 +171,7 @@ impl Cluster {
         let others = WorkloadKind::ALL.into_iter().filter(|kind| *kind != WorkloadKind::Deployment);
         let kinds: Vec<_> = others.map(workload_resource).chain(custom_kinds.clone()).collect();
 
-        let field_selector = name.map(|name| format!("metadata.name={name}"));
-        let params = ListParams { field_selector, ..ListParams::default() };
+        let params = selecting(None, name);
         let lists = kinds.iter().map(async |kind| {
             let attempt = format!("list {}", resource_name(kind));
             let api = self.api(kind, namespace);
@@ -280,7 +278,7 @@ impl Cluster {
 
         // The name may also be that of a workload that once ran a target's image, and now runs
         // another version.
-        let left_behind = self.find_left_behind(namespace, prefix).await;
+        let left_behind = self.find_left_behind(namespace, Some(name), prefix).await;
         let workload = left_behind.iter().find(|workload| workload.name == name)?;
         Some(not_followed.with_cause(workload.to_string()))
     }

@@ -1,5 +1,7 @@
 //! How the verbs that read show times, labelled lines and values that are unknown.
 
+use std::fmt::Display;
+
 use belay_api::{AnnotationPrefix, shell::ClusterFlags};
 use jiff::Timestamp;
 
@@ -124,7 +126,10 @@ pub(super) fn format_rfc3339(time: Timestamp) -> String {
 }
 
 /// Prints a note for each object that this version of the plugin cannot parse.
-pub(super) fn note_unparsed(errors: &[String], session: &mut Session<'_>) -> Result<(), Error> {
+pub(super) fn note_unparsed(
+    errors: impl IntoIterator<Item = impl Display>,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
     for error in errors {
         session
             .out

@@ -74,6 +74,7 @@ pub(crate) async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exi
         helm_records: true,
         member_snapshots: true,
         surroundings: true,
+        neighbours: true,
         lease: true,
         operator: true,
         ..SnapshotParts::default()

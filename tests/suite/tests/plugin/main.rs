@@ -7,6 +7,7 @@ mod applications;
 mod approve;
 mod chart_tag;
 mod completion;
+mod crowded;
 mod doctor;
 mod exits;
 mod flags;

@@ -293,7 +293,8 @@ async fn used_up_pulls_end_the_wait_at_once() -> Result<()> {
 
     let ran = laptop.cli(&["outdated", "web"], Some(120))?.run().await;
 
-    assert_eq!(laptop.registries().refused_pulls, 1);
+    // It asks for both candidates at once, and repeats neither.
+    ensure!((1..=2).contains(&laptop.registries().refused_pulls), "{ran:?}");
     ensure!(ran.stderr.contains("the pulls that hub.example allows your network"), "{ran:?}");
     ensure!(ran.stdout.contains("These steps let Belay update"), "{ran:?}");
     Ok(())

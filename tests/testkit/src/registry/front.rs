@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -37,6 +37,25 @@ struct FrontState {
     latency: OnceLock<Duration>,
     /// If it is throttled, when it serves the next page.
     next_page: Mutex<Option<Instant>>,
+    /// How many requests it serves at once, and what it does with a further one.
+    limit: OnceLock<(usize, Overload)>,
+    load: Mutex<Load>,
+}
+
+/// How a server turns away a request too many.
+#[derive(Debug, Clone, Copy)]
+pub enum Overload {
+    Status(StatusCode),
+    HangUp,
+}
+
+/// The requests for repositories that it has served. Those of the login do not count.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Load {
+    pub requests: u32,
+    /// The longest series of requests of which each arrived after the one before was answered.
+    pub round_trips: u32,
+    under_way: usize,
 }
 
 impl Front {
@@ -55,6 +74,8 @@ impl Front {
             pages: AtomicUsize::new(0),
             latency: OnceLock::new(),
             next_page: Mutex::default(),
+            limit: OnceLock::new(),
+            load: Mutex::default(),
         });
 
         let tls =
@@ -63,7 +84,7 @@ impl Front {
         let server = Server::start(move |stream| {
             let state = shared.clone();
             let tls = tls.clone();
-            let answer = move |request| state.clone().forward(request);
+            let answer = move |request| state.clone().serve(request);
             async move {
                 let Some(tls) = tls else { return server::http(stream, answer).await };
                 // A client that does not trust the certificate aborts the handshake.
@@ -91,6 +112,15 @@ impl Front {
         self.state.latency.get_or_init(|| latency);
     }
 
+    /// From now on it serves only this many requests at once.
+    pub fn limit(&self, requests: usize, overload: Overload) {
+        self.state.limit.get_or_init(|| (requests, overload));
+    }
+
+    pub fn load(&self) -> Load {
+        *self.state.load()
+    }
+
     /// How many pages of tags it has served.
     pub fn pages(&self) -> usize {
         self.state.pages.load(Ordering::Relaxed)
@@ -108,8 +138,42 @@ impl FrontState {
         Some(is_due)
     }
 
-    async fn forward(
+    fn load(&self) -> MutexGuard<'_, Load> {
+        self.load.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn serve(
         self: Arc<Self>,
+        request: Request<Bytes>,
+    ) -> Result<Response<Full<Bytes>>, tower::BoxError> {
+        let before = {
+            let mut load = self.load();
+            match self.limit.get().filter(|(limit, _)| load.under_way >= *limit) {
+                Some((_, Overload::Status(status))) => {
+                    return Ok(Response::builder().status(status).body(Full::default())?);
+                }
+                Some((_, Overload::HangUp)) => return Err("too many requests".into()),
+                None => load.under_way += 1,
+            }
+            load.round_trips
+        };
+
+        let is_login_check = request.uri().path() == "/v2/";
+        let response = self.forward(request).await;
+        let is_challenge =
+            matches!(&response, Ok(sent) if sent.status() == StatusCode::UNAUTHORIZED);
+
+        let mut load = self.load();
+        load.under_way -= 1;
+        if !is_login_check && !is_challenge {
+            load.requests += 1;
+            load.round_trips = load.round_trips.max(before + 1);
+        }
+        response
+    }
+
+    async fn forward(
+        &self,
         request: Request<Bytes>,
     ) -> Result<Response<Full<Bytes>>, tower::BoxError> {
         if let Some(latency) = self.latency.get() {

@@ -335,7 +335,7 @@ fn no_release_is_advised_against_a_container_that_belay_leaves_alone(
     let steps = scene.diagnosis().next_steps;
 
     assert_eq!(steps[0].text.starts_with("change the image"), is_other, "{steps:?}");
-    assert_eq!(steps.iter().any(|step| step.suggestion.asks_to_publish()), !is_other, "{steps:?}");
+    assert_eq!(steps.iter().any(|step| step.text.contains("publish")), !is_other, "{steps:?}");
 }
 
 const RETRY: &str = "kubectl release resume cart -n shop --allow v0.5.0";

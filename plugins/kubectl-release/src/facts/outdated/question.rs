@@ -197,14 +197,15 @@ impl Question {
         filters.chain(self.patch_filter.clone())
     }
 
-    /// The next tag whose image the operator would read before it deploys.
-    pub fn next_unread_tag(&self, facts: &RepositoryFacts, now: Timestamp) -> Option<String> {
-        self.all_settings().find_map(|settings| {
+    /// For each candidate, the next tag whose image the operator would read before it deploys.
+    pub fn unread_tags(&self, facts: &RepositoryFacts, now: Timestamp) -> Vec<String> {
+        let tags = self.all_settings().filter_map(|settings| {
             let chosen = self.select(settings, facts, now)?.chosen()?.image_tag.clone();
             let is_old = facts.built(&chosen).is_some_and(|built| is_long_before(built, now));
             let needed = if is_old { self.tag().to_owned() } else { chosen };
             if facts.contents.contains_key(&needed) { None } else { Some(needed) }
-        })
+        });
+        tags.collect()
     }
 
     /// Whether the image of a newer tag is known not to be far older than the running one.

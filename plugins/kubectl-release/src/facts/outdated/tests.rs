@@ -32,7 +32,7 @@ fn facts(question: &Question, tags: &str) -> RepositoryFacts {
         facts.lists.push((filter.clone(), shortlist(&filter, tags)));
     }
 
-    while let Some(tag) = question.next_unread_tag(&facts, now) {
+    while let Some(tag) = question.unread_tags(&facts, now).pop() {
         let content = if tags.contains(&format!("{tag}!")) {
             ImageContent::NoImage
         } else if tags.contains(&format!("{tag}?")) {

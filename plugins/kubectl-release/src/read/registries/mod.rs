@@ -15,7 +15,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 pub use self::{deadline::Deadline, docker::DockerConfig, needs::OwnAuthority, obstacle::Obstacle};
 use self::{
     logins::Logins,
-    repository::{Places, RepositoryReader},
+    repository::{RepositoryReader, Turns},
 };
 use crate::{
     connect::Cluster,
@@ -62,14 +62,14 @@ impl Registries {
             readers.push((name, RepositoryReader::new(&self.client, logins, image, uses)));
         }
 
-        let places: Vec<_> = by_registry.keys().map(|_| Places::default()).collect();
+        let turns: Vec<_> = by_registry.keys().map(|_| Turns::default()).collect();
         let deadline = self.deadline;
         let mut results = FuturesUnordered::new();
-        for ((registry, readers), places) in by_registry.into_iter().zip(&places) {
+        for ((registry, readers), turns) in by_registry.into_iter().zip(&turns) {
             let reads_images = self.may_use_pulls || registry != "docker.io";
             for (name, reader) in readers {
                 results
-                    .push(async move { (name, reader.read(places, deadline, reads_images).await) });
+                    .push(async move { (name, reader.read(turns, deadline, reads_images).await) });
             }
         }
 

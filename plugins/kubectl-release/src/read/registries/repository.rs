@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use belay_engine::selection::build_date::is_plausible;
 use belay_registry::{Content, Image, PullCredential, Registry, RegistryError};
+use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::sync::Semaphore;
 
@@ -12,23 +13,24 @@ use super::{
     logins::{LoginSource, Logins},
     obstacle::describe,
 };
-use crate::facts::outdated::{ImageContent, ImageUse, RepositoryFacts, TagDigests};
+use crate::facts::outdated::{ImageContent, ImageUse, Question, RepositoryFacts, TagDigests};
 
-/// How many repositories of one registry may be at each step at a time.
-const CONCURRENT_REPOSITORIES: usize = 32;
+/// How many repositories of one registry may be at each step at a time. This only limits the
+/// memory, because the client limits the requests.
+const CONCURRENT_REPOSITORIES: usize = 128;
 
-/// The places at each step for the repositories of one registry. A registry that hangs thus does
+/// The turns at each step for the repositories of one registry. A registry that hangs thus does
 /// not delay the others, and a limit on pulls does not keep any repository from being listed.
-pub(super) struct Places {
+pub(super) struct Turns {
     lists: Semaphore,
     digests: Semaphore,
     contents: Semaphore,
 }
 
-impl Default for Places {
+impl Default for Turns {
     fn default() -> Self {
-        let places = || Semaphore::new(CONCURRENT_REPOSITORIES);
-        Self { lists: places(), digests: places(), contents: places() }
+        let turns = || Semaphore::new(CONCURRENT_REPOSITORIES);
+        Self { lists: turns(), digests: turns(), contents: turns() }
     }
 }
 
@@ -55,7 +57,7 @@ impl<'a> RepositoryReader<'a> {
     /// Returns what is known by the deadline.
     pub(super) async fn read(
         mut self,
-        places: &Places,
+        turns: &Turns,
         deadline: Deadline,
         reads_images: bool,
     ) -> (RepositoryFacts, BTreeSet<Obstacle>) {
@@ -73,7 +75,7 @@ impl<'a> RepositoryReader<'a> {
             let client = self.client;
             let image = self.image.clone();
             let list = |credential| client.list_tags_with(&image, credential, &filters);
-            let read = in_turn(&places.lists, deadline, || self.with_any_login("repository", list));
+            let read = in_turn(&turns.lists, deadline, || self.with_any_login("repository", list));
             match read.await {
                 Ok(lists) => facts.lists = filters.into_iter().zip(lists).collect(),
                 Err(why) => facts.list_failure = Some(why),
@@ -83,18 +85,14 @@ impl<'a> RepositoryReader<'a> {
         for question in questions.iter().filter(|question| question.may_move()) {
             let tag = question.tag();
             if !facts.digests.contains_key(tag) {
-                let digests = in_turn(&places.digests, deadline, || self.read_digests(tag)).await;
+                let digests = in_turn(&turns.digests, deadline, || self.read_digests(tag)).await;
                 facts.digests.insert(tag.to_owned(), digests);
             }
         }
 
-        for question in questions.iter().filter(|_| reads_images) {
-            while let Some(tag) = question.next_unread_tag(&facts, Timestamp::now()) {
-                // The tag is listed, so it still counts if its image cannot be read.
-                let content =
-                    in_turn(&places.contents, deadline, || self.read_content_or_record(&tag)).await;
-                facts.contents.insert(tag, content.unwrap_or(ImageContent::Unread));
-            }
+        if reads_images {
+            let _turn = turns.contents.acquire().await;
+            self.read_contents(&questions, &mut facts, deadline).await;
         }
         (facts, self.obstacles)
     }
@@ -120,21 +118,39 @@ impl<'a> RepositoryReader<'a> {
         Ok([digest].into_iter().chain(members.into_iter().map(|member| member.digest)).collect())
     }
 
-    async fn read_content_or_record(&mut self, tag: &str) -> Result<ImageContent, String> {
-        self.read_content(tag).await.map_err(|error| self.record(&error))
+    /// Reads the images of all candidates at once, until none raises another question.
+    async fn read_contents(
+        &mut self,
+        questions: &[&Question],
+        facts: &mut RepositoryFacts,
+        deadline: Deadline,
+    ) {
+        loop {
+            let unread = questions.iter().map(|asked| asked.unread_tags(facts, Timestamp::now()));
+            let tags: BTreeSet<_> = unread.flatten().collect();
+            if tags.is_empty() {
+                return;
+            }
+
+            let reads = tags.iter().map(|tag| deadline.limit(Box::pin(self.read_content(tag))));
+            let contents = join_all(reads).await;
+            for (tag, content) in tags.into_iter().zip(contents) {
+                let content = content.map(|read| read.map_err(|error| self.record(&error)));
+                // The tag is listed, so it still counts if its image cannot be read.
+                let content = content.ok().and_then(Result::ok).unwrap_or(ImageContent::Unread);
+                facts.contents.insert(tag, content);
+            }
+        }
     }
 
     async fn read_content(&self, tag: &str) -> Result<ImageContent, RegistryError> {
         let image = self.image.with_tag(tag);
-        let found = self.client.find_digest(&image, self.credential.clone()).await?;
-        let Some((digest, access)) = found else { return Ok(ImageContent::Unread) };
-
-        let with_date = true;
-        Ok(match self.client.read_content(&image, &digest, &access, with_date).await? {
-            Content::Image { built, .. } => ImageContent::Image {
+        Ok(match self.client.read_tag(&image, self.credential.as_ref()).await? {
+            Some(Content::Image { built, .. }) => ImageContent::Image {
                 built: built.filter(|built| is_plausible(*built, Timestamp::now())),
             },
-            Content::Other { .. } => ImageContent::NoImage,
+            Some(Content::Other { .. }) => ImageContent::NoImage,
+            None => ImageContent::Unread,
         })
     }
 
@@ -223,16 +239,16 @@ impl<'a> RepositoryReader<'a> {
     }
 }
 
-/// Waits for a place and then reads, both only until the deadline. The read is built only then,
+/// Waits for a turn and then reads, both only until the deadline. The read is built only then,
 /// because it is large, and thousands of repositories may wait.
 async fn in_turn<T, F>(
-    places: &Semaphore,
+    turns: &Semaphore,
     deadline: Deadline,
     read: impl FnOnce() -> F,
 ) -> Result<T, String>
 where
     F: Future<Output = Result<T, String>>,
 {
-    let _place = places.acquire().await;
+    let _turn = turns.acquire().await;
     deadline.limit(Box::pin(read())).await.map_err(|time_is_up| time_is_up.to_string())?
 }

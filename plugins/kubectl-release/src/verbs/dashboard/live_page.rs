@@ -24,10 +24,15 @@ use super::{
 };
 use crate::{
     Error, ErrorClass,
-    read::{Fact, Snapshot, UnknownReason, api::api_resource, fleet::ListedTarget},
+    read::{
+        Fact, NamespacedName, Snapshot, SnapshotParts, UnknownReason,
+        api::api_resource,
+        fleet::{Depth, ListedTarget},
+        group::SharedFleet,
+    },
     verbs::status::{
         parts,
-        refresh::{Rate, Refresh, Signal, Tick, watch_changes, watch_target},
+        refresh::{Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_target},
     },
 };
 
@@ -35,6 +40,9 @@ const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds
 
 /// How long a page polls before it tries to watch again.
 const WATCH_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
+/// A target's neighbours are not read more often, because that lists the whole namespace.
+const NEIGHBOURS_AGE: Duration = Duration::from_secs(30);
 
 enum PageData {
     Overview(OverviewData),
@@ -53,6 +61,10 @@ pub(super) struct LivePage {
     failure: Option<Error>,
     /// What the person may do to the target. It is read once.
     permissions: Option<Permissions>,
+    /// The namespace's targets, if the target is in a group.
+    fleet: SharedFleet,
+    /// When the target's neighbours were last read.
+    neighbours_read: Option<Instant>,
 }
 
 /// The part of a page that events replace.
@@ -77,10 +89,17 @@ pub(super) struct PageClosed;
 
 impl LivePage {
     pub(super) async fn open(dashboard: Arc<Dashboard>, target: Option<TargetId>) -> Self {
-        let confirmed_at = Timestamp::now();
-        let mut page =
-            Self { dashboard, target, data: None, confirmed_at, failure: None, permissions: None };
-        page.read().await;
+        let mut page = Self {
+            dashboard,
+            target,
+            data: None,
+            confirmed_at: Timestamp::now(),
+            failure: None,
+            permissions: None,
+            fleet: SharedFleet::new(),
+            neighbours_read: None,
+        };
+        page.read(None).await;
         page
     }
 
@@ -145,8 +164,8 @@ impl LivePage {
             tick = refresh.next().await;
             match tick {
                 Tick::Read => {
-                    refresh.throttle(last_read).await;
-                    self.read().await;
+                    let changes = refresh.throttle(last_read).await;
+                    self.read(Some(&changes)).await;
                     last_read = Instant::now();
                 }
                 Tick::ReadLease => self.check_operators().await,
@@ -162,11 +181,16 @@ impl LivePage {
         }
     }
 
-    async fn read(&mut self) {
+    async fn read(&mut self, changes: Option<&Changes>) {
         let started = Timestamp::now();
-        let read = match &self.target {
-            None => OverviewData::read(&self.dashboard).await.map(PageData::Overview),
-            Some(target) => self.read_target(target).await,
+        let read = match (self.target.clone(), &self.data) {
+            (Some(target), _) => self.read_target(&target, changes).await,
+            (None, Some(PageData::Overview(data))) => {
+                data.clone().read(&self.dashboard, changes).await.map(PageData::Overview)
+            }
+            (None, _) => {
+                OverviewData::default().read(&self.dashboard, None).await.map(PageData::Overview)
+            }
         };
 
         match read {
@@ -192,10 +216,32 @@ impl LivePage {
         }
     }
 
-    async fn read_target(&self, target: &TargetId) -> Result<PageData, Error> {
+    async fn read_target(
+        &mut self,
+        TargetId { namespace, name }: &TargetId,
+        changes: Option<&Changes>,
+    ) -> Result<PageData, Error> {
         let Dashboard { cluster, global, .. } = &*self.dashboard;
+        if let Some(Fact::Known(mut fleet)) = self.fleet.take()
+            && let Some(mut changed) = changes.and_then(Changes::known_targets).cloned()
+        {
+            // The change may have been one of the target's own workload.
+            changed.insert(NamespacedName { namespace: namespace.clone(), name: name.clone() });
+            cluster.update_fleet(&mut fleet, &changed, None, Depth::Workload, None).await?;
+            self.fleet = Fact::Known(fleet).into();
+        }
+
         // Read what `status NAME` reads, so that both come to the same diagnosis.
-        let snapshot = cluster.read_snapshot(&target.namespace, &target.name, parts::FULL).await;
+        let neighbours = self.neighbours_read.is_none_or(|read| read.elapsed() > NEIGHBOURS_AGE);
+        let parts = SnapshotParts { neighbours, ..parts::FULL };
+        let mut snapshot = cluster.read_snapshot_among(namespace, name, parts, &self.fleet).await;
+        if neighbours {
+            self.neighbours_read = Some(Instant::now());
+        } else if let Some(PageData::Target(earlier)) = &self.data {
+            snapshot.left_behind.clone_from(&earlier.left_behind);
+            snapshot.autoscaler_at_maximum.clone_from(&earlier.autoscaler_at_maximum);
+        }
+
         if !snapshot.is_from_pipeline(global.annotation_prefix.as_ref()) {
             snapshot.required_target()?;
         }
@@ -215,7 +261,7 @@ impl LivePage {
         if statuses.is_empty() {
             // There is no Lease to read. Read the whole page instead, to see whether the API server
             // still answers.
-            return self.read().await;
+            return self.read(None).await;
         }
         let operators = self.dashboard.cluster.read_leases(statuses.iter().copied()).await;
 

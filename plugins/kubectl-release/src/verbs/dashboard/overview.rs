@@ -25,11 +25,15 @@ use crate::{
     },
     verbs::{
         display::DisplayOptions,
-        status::backlog::{self, NewerVersion, needs_person},
+        status::{
+            backlog::{self, NewerVersion, needs_person},
+            refresh::Changes,
+        },
     },
 };
 
 /// What the list is made from.
+#[derive(Clone, Default)]
 pub(super) struct OverviewData {
     pub(super) fleet: Fleet,
     /// The active Release of each target that a pipeline deploys.
@@ -38,29 +42,40 @@ pub(super) struct OverviewData {
 }
 
 impl OverviewData {
-    pub(super) async fn read(dashboard: &Dashboard) -> Result<Self, Error> {
+    /// Reads what has changed, or everything if that is not known.
+    pub(super) async fn read(
+        mut self,
+        dashboard: &Dashboard,
+        changes: Option<&Changes>,
+    ) -> Result<Self, Error> {
         let cluster = &dashboard.cluster;
         let scope = dashboard.scope();
         let prefix = dashboard.global.annotation_prefix.as_ref();
-        let pipeline_prefix = prefix.cloned().unwrap_or_default();
+        let changed = changes.and_then(Changes::known_targets);
 
         let selector = None;
-        let (fleet, pipelines) = futures::join!(
-            cluster.read_fleet(scope, selector, Depth::Target, prefix),
-            cluster.list_active_pipeline_releases(scope, &pipeline_prefix),
-        );
-        let mut fleet = fleet.map_err(|error| cluster.explain_not_installed(error))?;
+        let fleet = &mut self.fleet;
+        if let Some(changed) = changed {
+            cluster.update_fleet(fleet, changed, selector, Depth::Target, prefix).await?;
+        } else {
+            let read = cluster.read_fleet(scope, selector, Depth::Target, prefix).await;
+            *fleet = read.map_err(|error| cluster.explain_not_installed(error))?;
+        }
+        if changed.is_none() || changes.is_some_and(|changes| changes.has_others) {
+            let prefix = prefix.cloned().unwrap_or_default();
+            self.pipelines = cluster.list_active_pipeline_releases(scope, &prefix).await.into();
+        }
 
-        // Read only the workloads that a row needs. They are far larger than ReleaseTargets, and
-        // every change reads the list again.
-        let mut with_workload: Vec<_> =
-            fleet.targets.extract_if(.., |listed| needs_workload(listed)).collect();
+        // Read only the workloads that a row still needs, because they are large.
+        let lacks_workload =
+            |listed: &mut ListedTarget| listed.live.value().is_none() && needs_workload(listed);
+        let mut with_workload: Vec<_> = fleet.targets.extract_if(.., lacks_workload).collect();
         cluster.read_workloads(scope, &mut with_workload, prefix).await;
         fleet.targets.append(&mut with_workload);
 
-        cluster.check_operators(&mut fleet).await;
-        cluster.read_serving(&mut fleet, prefix).await;
-        Ok(Self { fleet, pipelines: pipelines.into(), has_all_namespaces: scope.is_none() })
+        cluster.check_operators(fleet).await;
+        cluster.read_serving(fleet, prefix).await;
+        Ok(Self { has_all_namespaces: scope.is_none(), ..self })
     }
 }
 
@@ -157,7 +172,7 @@ impl Overview {
             notices.push(format!("Workloads are unknown: {why}"));
         }
         notices.extend(
-            fleet.parse_errors.iter().map(|why| format!("An object cannot be parsed: {why}")),
+            fleet.parse_errors.values().map(|why| format!("An object cannot be parsed: {why}")),
         );
 
         Self {

@@ -54,7 +54,7 @@ impl<'a> Readings<'a> {
             if let Some(last_read) = self.last_read {
                 match self.refresh.next().await {
                     Tick::Timeout => return None,
-                    Tick::Read => self.refresh.throttle(last_read).await,
+                    Tick::Read => drop(self.refresh.throttle(last_read).await),
                     Tick::ReadLease | Tick::UpdateAges => continue,
                 }
             }

@@ -1,6 +1,6 @@
 //! Checks targets concurrently, and finds annotated workloads that have no target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{
     AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, target::TargetStatus,
@@ -24,13 +24,14 @@ use crate::{
     read::{
         NamespacedName, Snapshot, SnapshotParts,
         api::{api_resource, deserialize_object},
+        group::SharedFleet,
         slim::Deployment,
         unsupported::{UnfollowedWorkload, WorkloadSearch},
     },
 };
 
 /// How many targets are read concurrently.
-const MAX_CONCURRENT_READS: usize = 8;
+const MAX_CONCURRENT_READS: usize = 32;
 
 /// The findings, and the objects that they cover.
 #[derive(Default)]
@@ -77,8 +78,10 @@ pub(super) async fn check(
 
     let findings = find_operator_outages(cluster, &targets).await;
     let mut checked = CheckedTargets { findings, ..CheckedTargets::default() };
+    let fleets: &BTreeMap<_, _> =
+        &names.iter().map(|target| (&target.namespace, SharedFleet::new())).collect();
     let checks = names.iter().map(|NamespacedName { namespace, name }| async move {
-        let mut snapshot = read_target(cluster, namespace, name).await;
+        let mut snapshot = read_target(cluster, namespace, name, &fleets[namespace]).await;
         snapshot.operator_deployments = installation.operators.clone();
         snapshot.gone_namespaces.clone_from(&installation.gone_namespaces);
         check_snapshot(&snapshot, prefix_flag, guards, now)
@@ -133,7 +136,12 @@ async fn find_operator_outages(cluster: &Cluster, targets: &[DynamicObject]) -> 
     findings
 }
 
-async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot {
+async fn read_target(
+    cluster: &Cluster,
+    namespace: &str,
+    name: &str,
+    fleet: &SharedFleet,
+) -> Snapshot {
     let parts = SnapshotParts { helm_records: true, ..SnapshotParts::default() };
     let snapshot = cluster.read_snapshot(namespace, name, parts).await;
     if TargetSummary::from_status(snapshot.status()).is_ready() {
@@ -150,7 +158,7 @@ async fn read_target(cluster: &Cluster, namespace: &str, name: &str) -> Snapshot
         surroundings: true,
         ..parts
     };
-    cluster.read_snapshot(namespace, name, parts).await
+    cluster.read_snapshot_among(namespace, name, parts, fleet).await
 }
 
 fn check_snapshot(

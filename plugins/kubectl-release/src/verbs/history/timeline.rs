@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{Release, Rollback};
+use belay_api::{NamedValue as _, Release, Rollback, annotations::AnnotationKey};
 use futures::join;
-use kube::{Resource, ResourceExt as _};
+use kube::{
+    Resource, ResourceExt as _,
+    api::{DynamicObject, ListParams},
+};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -81,9 +84,8 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
     for why in holds.read_failures {
         session.out.print_note(format!("note: {why}"))?;
     }
-    for errors in [&fleet.parse_errors, &releases.unparsed, &rollbacks.unparsed] {
-        note_unparsed(errors, session)?;
-    }
+    let unparsed = releases.unparsed.iter().chain(&rollbacks.unparsed);
+    note_unparsed(fleet.parse_errors.values().chain(unparsed), session)?;
     if changes.len() < count {
         session.out.print_note(format!("note: {} of {count} changes (--limit)", changes.len()))?;
     }
@@ -101,15 +103,19 @@ async fn list_and_parse<K: Resource<DynamicType = ()> + DeserializeOwned>(
     cluster: &Cluster,
     namespace: Option<&str>,
 ) -> Result<Listed<K>, Error> {
-    let mut items = Vec::new();
     let mut unparsed = Vec::new();
-    for object in cluster.list_all(&api_resource::<K>(), namespace, None).await? {
+    let parse = |mut object: DynamicObject| {
+        // No row needs these, and they are most of a Release.
+        let saved_status = AnnotationKey::SavedStatus.as_str();
+        object.metadata.managed_fields = None;
+        object.annotations_mut().retain(|key, _| !key.ends_with(saved_status));
+
         let name = object.name_any();
-        match Object::<K>::parse(object) {
-            Ok(object) => items.push(object.value),
-            Err(error) => unparsed.push(format!("{} {name}: {}", K::kind(&()), error.message)),
-        }
-    }
+        let parsed = Object::<K>::parse(object).map(|object| object.value);
+        parsed.map_err(|error| unparsed.push(format!("{} {name}: {}", K::kind(&()), error.message)))
+    };
+    let kind = api_resource::<K>();
+    let items = cluster.list_as(&kind, namespace, ListParams::default(), parse).await?;
     Ok(Listed { items, unparsed })
 }
 

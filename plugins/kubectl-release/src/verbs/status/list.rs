@@ -1,5 +1,7 @@
 //! The table of targets, one row each.
 
+use std::{collections::BTreeSet, mem};
+
 use belay_api::{
     AnnotationPrefix, NextStep,
     target::{Gate, Note, ProgressingReason, UpdateStep},
@@ -26,7 +28,7 @@ use crate::{
     },
     print::{Icon, Line, Paint, Table, table::Shrink},
     read::{
-        Fact,
+        Fact, NamespacedName,
         fleet::{Fleet, ListedTarget, prefix_of},
     },
     verbs::display::{DisplayOptions, skipped_namespace_columns},
@@ -52,25 +54,35 @@ const SHRINK_STEPS: &[Shrink] = &[
     Shrink::Remove("WANTED"),
 ];
 
-/// Reads the targets, with all that their rows need.
+/// Reads the targets into `fleet`, with all that their rows need. If only some have `changed`, it
+/// reads only those. After an error, `fleet` is as it was.
 pub(super) async fn read(
     cluster: &Cluster,
     args: &StatusArgs,
     prefix: Option<&AnnotationPrefix>,
-) -> Result<Fleet, Error> {
+    fleet: &mut Fleet,
+    changed: Option<&BTreeSet<NamespacedName>>,
+) -> Result<(), Error> {
     let scope = cluster.scope(args.all_namespaces);
-    let mut fleet =
-        cluster.read_fleet(scope, args.selector.as_deref(), args.depth(), prefix).await?;
-    if args.output.machine_format().is_none() {
-        cluster.read_serving(&mut fleet, prefix).await;
+    let selector = args.selector.as_deref();
+    if let Some(changed) = changed {
+        cluster.update_fleet(fleet, changed, selector, args.depth(), prefix).await?;
+    } else {
+        let read = cluster.read_fleet(scope, selector, args.depth(), prefix).await?;
+        // Keep what is known about the operators, to report each outage only once.
+        *fleet = Fleet { operators: mem::take(&mut fleet.operators), ..read };
     }
-    Ok(fleet)
+
+    if args.output.machine_format().is_none() {
+        cluster.read_serving(fleet, prefix).await;
+    }
+    Ok(())
 }
 
 /// Keeps the targets that the arguments ask for.
 pub(super) fn retain_selected(fleet: &mut Fleet, args: &StatusArgs, options: &DisplayOptions) {
     // The list is taken out while it is filtered, because `summary` borrows the whole fleet.
-    let mut targets = std::mem::take(&mut fleet.targets);
+    let mut targets = mem::take(&mut fleet.targets);
     targets.retain(|listed| {
         let summary = fleet.summary(listed);
         let name = listed.target.value.name_any();

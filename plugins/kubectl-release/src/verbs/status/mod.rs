@@ -100,7 +100,8 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let options = args.display_options(session);
     let prefix = session.global.annotation_prefix.clone();
 
-    let mut fleet = list::read(&cluster, args, prefix.as_ref())
+    let mut fleet = Fleet::default();
+    list::read(&cluster, args, prefix.as_ref(), &mut fleet, None)
         .await
         .map_err(|error| cluster.explain_not_installed(error))?;
     session.out.print_notes(cluster.check_operators(&mut fleet).await)?;
@@ -168,7 +169,7 @@ async fn note_unfollowed(
     }
 
     if let Some(namespace) = scope {
-        for workload in cluster.find_left_behind(namespace, &prefix).await {
+        for workload in cluster.find_left_behind(namespace, any_name, &prefix).await {
             session.out.print_note(format!("note: {workload}"))?;
         }
     }
@@ -210,7 +211,7 @@ fn note_unreadable(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error
     for why in charts.filter_map(|chart| chart.image.as_ref().err()).collect::<BTreeSet<_>>() {
         session.out.print_note(format!("note: a chart's tag is unknown: {why}"))?;
     }
-    note_unparsed(&fleet.parse_errors, session)
+    note_unparsed(fleet.parse_errors.values(), session)
 }
 
 /// Warns about version skew between the plugin and the target's operator.

@@ -15,6 +15,7 @@ pub(super) const BASIC: SnapshotParts = SnapshotParts {
     group: true,
     member_snapshots: false,
     surroundings: false,
+    neighbours: false,
     lease: true,
 };
 
@@ -26,5 +27,6 @@ pub(crate) const FULL: SnapshotParts = SnapshotParts {
     policies: true,
     member_snapshots: true,
     surroundings: true,
+    neighbours: true,
     ..BASIC
 };

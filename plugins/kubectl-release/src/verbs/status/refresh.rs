@@ -1,7 +1,7 @@
 //! Schedules the reads of a watch: after each change, but no faster than a person can read. If the
 //! API server rejects the watch, it polls instead.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, mem, time::Duration};
 
 use belay_api::ReleaseTarget;
 use futures::{FutureExt as _, StreamExt as _, stream::BoxStream};
@@ -9,13 +9,13 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
     api::DynamicObject,
-    runtime::{WatchStreamExt as _, watcher},
+    runtime::{WatchStreamExt as _, watcher, watcher::Event},
 };
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use crate::{
     Cluster,
-    read::{Snapshot, api::api_resource, collect::selector_of},
+    read::{NamespacedName, Snapshot, api::api_resource, collect::selector_of},
 };
 
 /// How often ages are updated. [`Rate::poll_seconds`] is counted in these ticks.
@@ -24,11 +24,33 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// How many ticks pass between two reads of a Lease.
 const TICKS_PER_LEASE_READ: u32 = 3;
 
-/// What a watch reports: that an object has changed, or that the watch has failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Beyond this many changed targets, one list costs less than reading each of them.
+const MAX_CHANGED_TARGETS: usize = 50;
+
+/// What a watch reports.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Signal {
+    TargetChanged(NamespacedName),
+    /// Another kind of object has changed.
     Changed,
+    /// The watch has begun or begun again, so it may have missed changes.
+    Listed,
     WatchFailed,
+}
+
+/// What the watches have reported since the last read.
+#[derive(Debug, Default)]
+pub(crate) struct Changes {
+    targets: BTreeSet<NamespacedName>,
+    pub(crate) has_others: bool,
+    is_unknown: bool,
+}
+
+impl Changes {
+    /// The targets that have changed, or `None` if everything must be read again.
+    pub(crate) fn known_targets(&self) -> Option<&BTreeSet<NamespacedName>> {
+        if self.is_unknown { None } else { Some(&self.targets) }
+    }
 }
 
 /// What the watch should do next.
@@ -59,6 +81,7 @@ pub(crate) struct Refresh {
     rate: Rate,
     /// Whether to poll, because changes may go unreported.
     is_polling: bool,
+    changes: Changes,
     timer: Interval,
     tick_count: u32,
     deadline: Option<Instant>,
@@ -70,7 +93,8 @@ impl Refresh {
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A new interval would tick at once.
         timer.reset();
-        Self { signals, rate, is_polling: false, timer, tick_count: 0, deadline: None }
+        let changes = Changes::default();
+        Self { signals, rate, is_polling: false, changes, timer, tick_count: 0, deadline: None }
     }
 
     /// Makes [`Self::next`] return [`Tick::Timeout`] once `timeout` has passed, if there is one.
@@ -102,8 +126,7 @@ impl Refresh {
             biased;
             () = timeout => Tick::Timeout,
             signal = self.signals.next() => {
-                // If a watch has failed or ended, changes may go unreported from now on.
-                self.is_polling |= signal != Some(Signal::Changed);
+                self.record(signal.unwrap_or(Signal::WatchFailed));
                 Tick::Read
             }
             _ = self.timer.tick() => {
@@ -120,15 +143,28 @@ impl Refresh {
         }
     }
 
-    /// Waits out the minimum interval since the last read began. Drains pending signals, because
-    /// the next read covers them.
-    pub(crate) async fn throttle(&mut self, last_read: Instant) {
+    /// Waits out the minimum interval since the last read began, and returns what the next read
+    /// must cover.
+    pub(crate) async fn throttle(&mut self, last_read: Instant) -> Changes {
         #[expect(clippy::disallowed_methods, reason = "the pace of what a terminal shows")]
         sleep_until(last_read + self.rate.min_interval).await;
 
         // The outer `Option` is `None` if no signal is ready, and the inner one if none can come.
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
-            self.is_polling |= signal != Signal::Changed;
+            self.record(signal);
+        }
+        self.changes.is_unknown |=
+            self.is_polling || self.changes.targets.len() > MAX_CHANGED_TARGETS;
+        mem::take(&mut self.changes)
+    }
+
+    fn record(&mut self, signal: Signal) {
+        match signal {
+            Signal::TargetChanged(target) => self.changes.targets.extend([target]),
+            Signal::Changed => self.changes.has_others = true,
+            Signal::Listed => self.changes.is_unknown = true,
+            // Changes may go unreported from now on.
+            Signal::WatchFailed => self.is_polling = true,
         }
     }
 }
@@ -138,10 +174,15 @@ pub(crate) fn watch_changes(
     api: Api<DynamicObject>,
     config: watcher::Config,
 ) -> BoxStream<'static, Signal> {
+    let has_targets = api.resource_url().ends_with("/releasetargets");
     watcher(api, config)
         .default_backoff()
-        .map(|event| match event {
-            Ok(_) => Signal::Changed,
+        .map(move |event| match event {
+            Ok(Event::Apply(target) | Event::Delete(target)) if has_targets => {
+                Signal::TargetChanged(NamespacedName::from_object(&target))
+            }
+            Ok(Event::Apply(_) | Event::Delete(_)) => Signal::Changed,
+            Ok(_) => Signal::Listed,
             Err(_) => Signal::WatchFailed,
         })
         .boxed()

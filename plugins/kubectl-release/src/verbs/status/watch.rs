@@ -55,8 +55,13 @@ struct Ending {
 /// Reads the parts that earlier frames skip, because the final frame's advice depends on the other
 /// members and on a freeze. Returns `snapshot` if the target can no longer be read.
 async fn complete_for_final_frame(cluster: &Cluster, snapshot: Snapshot) -> Snapshot {
-    let parts =
-        SnapshotParts { member_snapshots: true, surroundings: true, rollbacks: true, ..BASIC };
+    let parts = SnapshotParts {
+        member_snapshots: true,
+        surroundings: true,
+        neighbours: true,
+        rollbacks: true,
+        ..BASIC
+    };
     let complete = cluster.read_snapshot(&snapshot.namespace, &snapshot.name, parts).await;
     if complete.target().is_some() { complete } else { snapshot }
 }

@@ -25,7 +25,7 @@ use crate::{
     verbs::display::{STATUS_WIDTH, outage_lines},
 };
 
-/// The list is read less often than one target, because each read lists all targets.
+/// The list is read less often than one target, because each read checks all rows.
 const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
 
 pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
@@ -39,7 +39,8 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
 
     let prefix = session.global.annotation_prefix.clone();
     let mut last_read = Instant::now();
-    let mut latest = list::read(&cluster, args, prefix.as_ref())
+    let mut latest = Fleet::default();
+    list::read(&cluster, args, prefix.as_ref(), &mut latest, None)
         .await
         .map_err(|error| cluster.explain_not_installed(error))?;
     let outage_notes = cluster.check_operators(&mut latest).await;
@@ -52,13 +53,13 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             Tick::UpdateAges => continue,
             Tick::ReadLease => {}
             Tick::Read => {
-                refresh.throttle(last_read).await;
+                let changes = refresh.throttle(last_read).await;
                 last_read = Instant::now();
-                match list::read(&cluster, args, prefix.as_ref()).await {
-                    // Keep what is known about the operators, to report each outage only once.
-                    Ok(fleet) => latest = Fleet { operators: latest.operators, ..fleet },
+                let changed = changes.known_targets();
+                if list::read(&cluster, args, prefix.as_ref(), &mut latest, changed).await.is_err()
+                {
                     // Keep the last output until a read succeeds again.
-                    Err(_) => refresh.start_polling(),
+                    refresh.start_polling();
                 }
             }
         }

@@ -35,6 +35,8 @@ pub enum Measure {
     Times(fn() -> Result<Vec<f64>>),
     /// Sizes in bytes, reported in MiB.
     Mebibytes(fn() -> Result<Vec<f64>>),
+    /// Bytes on the network, reported in MB.
+    Megabytes(fn() -> Result<Vec<f64>>),
     PerCent(fn() -> Result<Vec<f64>>),
     Count(fn() -> Result<Vec<f64>>),
 }
@@ -45,7 +47,7 @@ pub struct Outcome {
     pub name: &'static str,
     /// The median; `None` if it could not be measured.
     pub value: Option<f64>,
-    /// `ms`, `s`, `ratio`, `MiB`, `%` or `times`.
+    /// `ms`, `s`, `ratio`, `MiB`, `MB`, `%` or `times`.
     pub unit: &'static str,
     /// The goal in words, with its unit.
     pub goal: String,
@@ -73,6 +75,7 @@ impl Measure {
             Self::Seconds(_) => "s",
             Self::Ratio(_) | Self::Times(_) => "ratio",
             Self::Mebibytes(_) => "MiB",
+            Self::Megabytes(_) => "MB",
             Self::PerCent(_) => "%",
             Self::Count(_) => "times",
         }
@@ -98,6 +101,9 @@ impl Figure {
             }
             Measure::Mebibytes(sizes) => {
                 of_values(sizes()?.into_iter().map(|bytes| bytes / MEBIBYTE).collect())
+            }
+            Measure::Megabytes(sizes) => {
+                of_values(sizes()?.into_iter().map(|bytes| bytes / 1e6).collect())
             }
         }))
         .unwrap_or_else(|_| Err(anyhow!("the measurement panicked")))

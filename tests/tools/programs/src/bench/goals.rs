@@ -3,10 +3,11 @@
 use super::{
     figure::{Figure, Measure},
     operator, outdated, plugin, post_renderer,
+    verbs::{self, Verb},
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 41] = [
+pub const FIGURES: [Figure; 64] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -227,10 +228,127 @@ pub const FIGURES: [Figure; 41] = [
         at_most: 0.25,
         measure: Measure::Times(outdated::time_against_crane),
     },
+    // A name ends with the number of repositories, each of which has five workloads.
     Figure {
-        name: "plugin/outdated-memory",
-        at_most: 100.0,
-        measure: Measure::Mebibytes(outdated::peak_memory),
+        name: "plugin/outdated-round-trips-10",
+        at_most: 5.0,
+        measure: Measure::Count(|| outdated::round_trips(10)),
+    },
+    Figure {
+        name: "plugin/outdated-requests-10",
+        at_most: 70.0,
+        measure: Measure::Count(|| outdated::requests(10)),
+    },
+    Figure {
+        name: "plugin/outdated-memory-10",
+        at_most: 50.0,
+        measure: Measure::Mebibytes(|| outdated::peak_memory(10)),
+    },
+    Figure {
+        name: "plugin/outdated-round-trips-100",
+        at_most: 5.0,
+        measure: Measure::Count(|| outdated::round_trips(100)),
+    },
+    Figure {
+        name: "plugin/outdated-requests-100",
+        at_most: 700.0,
+        measure: Measure::Count(|| outdated::requests(100)),
+    },
+    Figure {
+        name: "plugin/outdated-memory-100",
+        at_most: 50.0,
+        measure: Measure::Mebibytes(|| outdated::peak_memory(100)),
+    },
+    Figure {
+        name: "plugin/outdated-crowded",
+        at_most: 10.0,
+        measure: Measure::Seconds(outdated::time_when_crowded),
+    },
+    // A name ends with the number of targets.
+    Figure {
+        name: "plugin/verbs-one-target-bytes-100",
+        at_most: 4.0,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::OneTarget, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-one-target-cpu-100",
+        at_most: 0.3,
+        measure: Measure::Seconds(|| verbs::cpu(Verb::OneTarget, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-one-target-memory-100",
+        at_most: 64.0,
+        measure: Measure::Mebibytes(|| verbs::memory(Verb::OneTarget, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-history-memory-100",
+        at_most: 250.0,
+        measure: Measure::Mebibytes(|| verbs::memory(Verb::History, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-list-bytes-100",
+        at_most: 1.0,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::List, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-list-cpu-100",
+        at_most: 1.0,
+        measure: Measure::Times(|| verbs::list_cpu_against_kubectl(100)),
+    },
+    Figure {
+        name: "plugin/verbs-watch-bytes-100",
+        at_most: 0.05,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::Watch, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-one-target-bytes-1000",
+        at_most: 4.0,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::OneTarget, 1000)),
+    },
+    Figure {
+        name: "plugin/verbs-one-target-cpu-1000",
+        at_most: 0.3,
+        measure: Measure::Seconds(|| verbs::cpu(Verb::OneTarget, 1000)),
+    },
+    Figure {
+        name: "plugin/verbs-one-target-memory-1000",
+        at_most: 64.0,
+        measure: Measure::Mebibytes(|| verbs::memory(Verb::OneTarget, 1000)),
+    },
+    Figure {
+        name: "plugin/verbs-history-memory-1000",
+        at_most: 250.0,
+        measure: Measure::Mebibytes(|| verbs::memory(Verb::History, 1000)),
+    },
+    Figure {
+        name: "plugin/verbs-list-bytes-1000",
+        at_most: 1.0,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::List, 1000)),
+    },
+    Figure {
+        name: "plugin/verbs-list-cpu-1000",
+        at_most: 1.0,
+        measure: Measure::Times(|| verbs::list_cpu_against_kubectl(1000)),
+    },
+    Figure {
+        name: "plugin/verbs-watch-bytes-1000",
+        at_most: 0.05,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::Watch, 1000)),
+    },
+    Figure {
+        name: "plugin/verbs-doctor-bytes-10",
+        at_most: 2.2,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::Doctor, 10)),
+    },
+    Figure {
+        name: "plugin/verbs-doctor-bytes-100",
+        at_most: 22.0,
+        measure: Measure::Megabytes(|| verbs::bytes(Verb::Doctor, 100)),
+    },
+    Figure {
+        name: "plugin/verbs-doctor-growth",
+        at_most: 12.0,
+        measure: Measure::Times(|| verbs::doctor_growth(100)),
     },
 ];
 

@@ -11,3 +11,4 @@ pub mod post_renderer;
 mod programs;
 pub mod run;
 pub mod stats;
+pub mod verbs;

@@ -37,7 +37,7 @@ const LISTS: usize = 21;
 /// Unmeasured runs that fill kubectl's discovery cache.
 const WARM_UP: usize = 3;
 /// Limit on the benchmark's own concurrent requests.
-const CONCURRENCY: usize = 16;
+pub(super) const CONCURRENCY: usize = 16;
 
 const TAG: &str = "1.9.2";
 
@@ -187,7 +187,12 @@ impl Bed {
 
 /// Creates a Deployment as if Helm had installed it and the operator had updated it, with its
 /// ReleaseTarget and Release.
-async fn create_target(client: &Client, namespace: &str, name: &str, replicas: u32) -> Result<()> {
+pub(super) async fn create_target(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    replicas: u32,
+) -> Result<()> {
     let image = |tag: &str| format!("ghcr.io/acme/web:{tag}");
     let workload = Workload::deployment(name)
         .replicas(replicas)

@@ -1,11 +1,11 @@
 //! Gives targets full histories. Each Release is a copy of a model: a Release that the operator
 //! itself has rolled out and replaced.
 
-use std::sync::OnceLock;
+use std::{iter::repeat_n, sync::OnceLock};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{AnnotationPrefix, Release, crd};
-use belay_testkit::wait;
+use belay_testkit::{Cluster, wait};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
@@ -26,10 +26,10 @@ const EARLIER: usize = 29;
 const DRY_RUN: PostParams = PostParams { dry_run: true, field_manager: None };
 
 /// Stands for the registry in the model, because each scene has its own.
-const REGISTRY: &str = "registry.invalid";
+pub(crate) const REGISTRY: &str = "registry.invalid";
 
 /// The Release v1.1.0 of the first target, as JSON.
-pub(super) fn model() -> Result<&'static str> {
+pub(crate) fn model() -> Result<&'static str> {
     static MODEL: OnceLock<Result<String, String>> = OnceLock::new();
     super::once(&MODEL, record_model()).map(String::as_str)
 }
@@ -56,10 +56,24 @@ async fn record_model() -> Result<String> {
 pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
     let model = &model.replace(REGISTRY, scene.registry.host());
     let repository = scene.github.repository_id("acme/web-0")?.try_into()?;
+    let namespaces = scene.namespaces.iter().flat_map(|name| repeat_n(name.as_str(), 100));
+    let namespaces: Vec<_> = namespaces.take(scene.size.targets).collect();
+    fill_cluster(&scene.cluster, &namespaces, model, repository).await
+}
+
+/// Gives the targets `web-0`, `web-1` and so on their earlier Releases. `namespaces` has an entry
+/// for each target.
+pub(crate) async fn fill_cluster(
+    cluster: &Cluster,
+    namespaces: &[&str],
+    model: &str,
+    repository: i64,
+) -> Result<()> {
+    let client = cluster.admin()?;
     let create = async |number: usize, dry_run| {
         let target = number / EARLIER;
         let age = number % EARLIER;
-        let api = Api::namespaced(scene.client.clone(), &scene.namespaces[target / 100]);
+        let api = Api::namespaced(client.clone(), namespaces[target]);
         let params = PostParams { dry_run, ..PostParams::default() };
         let release = copy(model, target, age, repository)?;
         anyhow::Ok(api.create(&params, &release).await?)
@@ -71,13 +85,13 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
     for version in without_subresource.iter_mut().flat_map(|crd| &mut crd.spec.versions) {
         version.subresources = None;
     }
-    scene.cluster.apply_crds(&without_subresource).await?;
+    cluster.apply_crds(&without_subresource).await?;
     wait::until("a status to be kept", wait::SOON, || async {
         create(0, true).await?.status.context("dropped")
     })
     .await?;
 
-    stream::iter(0..scene.size.targets * EARLIER)
+    stream::iter(0..namespaces.len() * EARLIER)
         .map(|number| create(number, false))
         .buffer_unordered(CONCURRENCY)
         .map_ok(drop)
@@ -85,11 +99,11 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
         .await?;
 
     // `apply_crds` would list all Releases in one request, which times out.
-    let crds = Api::<CustomResourceDefinition>::all(scene.client.clone());
+    let crds = Api::<CustomResourceDefinition>::all(client.clone());
     for crd in usual {
         crds.patch(&crd.name_any(), &PatchParams::default(), &Patch::Merge(&crd)).await?;
     }
-    let releases = Api::<Release>::namespaced(scene.client.clone(), "default");
+    let releases = Api::<Release>::namespaced(client.clone(), "default");
     let cached = ListParams::default().match_any();
     Ok(wait::until("Releases to be served again", TIMEOUT, || async {
         ensure!(

@@ -4,7 +4,7 @@ mod counts;
 mod failure_logs;
 mod fleet;
 mod groups;
-mod history;
+pub(super) mod history;
 mod moves;
 mod pauses;
 mod rest;
