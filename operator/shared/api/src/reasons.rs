@@ -247,7 +247,7 @@ named_values! {
         /// False: it was judged healthy, but too many of its pods have since been unavailable or
         /// crashing for over a minute. Belay rolls back for that only if an AutomatedRollbackPolicy
         /// tells it to.
-        MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [Status, RollBack],
+        MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [Why],
     }
 }
 
@@ -406,7 +406,8 @@ named_values! {
     "reason of RollbackBlocked";
     /// Reasons of a policy's `RollbackBlocked`, which says that it should fire but cannot.
     pub enum RollbackBlockedReason {
-        /// True: there is no earlier Release to roll back to.
+        /// True: there is no earlier Release to roll back to, or the policy waits after a change of
+        /// the pod template. The message says which.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [History],
         /// False: a rollback is possible, or none is needed.
         NotBlocked = "NotBlocked",

@@ -92,7 +92,9 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         belay_connect::TransportOptions { agent: &agent, proxy, retry_for, uses_http2: true };
     let service = belay_connect::build_transport(&endpoint.config, options)
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
-    let service = Decompression::new(service).map_request(keep_watch_uncompressed);
+    let service = Decompression::new(service)
+        .gzip(args.disable_compression != Some(true))
+        .map_request(keep_watch_uncompressed);
 
     // Helm has no `--cluster`, so a suggested command also names that cluster's server.
     let mut repeated = args.clone();
