@@ -131,12 +131,7 @@ impl Bed {
         let text = read_page(name)?;
         let file = top(&format!("tests/suite/tests/guide/after/{name}.md"));
         let after = if file.exists() { fs::read_to_string(file)? } else { String::new() };
-        let start = if text.contains("$ kubectl create namespace shop\n") {
-            ""
-        } else {
-            AFTER_INSTALLATION
-        };
-        let parts = [start, &text, &after];
+        let parts = [AFTER_INSTALLATION, &text, &after];
 
         let told = |error: anyhow::Error| {
             anyhow::anyhow!("docs/guide/{name}.md: {error:#}\n{}", self.trouble())

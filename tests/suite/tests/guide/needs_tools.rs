@@ -65,7 +65,8 @@ async fn a_recipe_keeps_the_operators_image_and_shows_a_warning(
     let namespace = cluster.namespace("shop").await?;
     let folder = tempfile::tempdir()?;
     let work = folder.path();
-    let guide = fs::read_to_string(top("docs/guide/post-renderer.md"))?.replace("shop", &namespace);
+    let guide =
+        fs::read_to_string(top("docs/reference/rules/tools.md"))?.replace("shop", &namespace);
     fs::create_dir(work.join("kustomized"))?;
     for (name, words) in FILES {
         let block = guide.split("```").skip(1).step_by(2).find(|block| block.contains(words));
