@@ -94,7 +94,7 @@ impl ContainerFacts {
     pub fn restart_details(&self) -> String {
         let mut parts = Vec::new();
         if let Some(exit) = &self.exit {
-            let is_clean = self.keeps_exiting_with_0();
+            let is_clean = self.keeps_exiting_with_0() && !self.has_liveness_probe;
             parts.push(if is_clean { EXITS_WITH_0.to_owned() } else { exit.describe() });
             // The status does not say that a probe has failed, so this is a guess from the exit
             // code. A container that runs out of memory also exits with 137.

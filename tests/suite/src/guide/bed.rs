@@ -239,7 +239,10 @@ impl Bed {
         let mut text = fs::read_to_string(&values)?;
         for (old, new) in [
             ("url: https://api.github.com", format!("url: {github}")),
-            ("mirrors: {}", format!("mirrors: {{ghcr.io: {registry:?}}}")),
+            (
+                "mirrors: {}",
+                format!("mirrors: {{ghcr.io: {registry:?}, new.example: {registry:?}}}"),
+            ),
             (
                 "allowHosts: []",
                 format!("allowHosts: [\"http://{registry}\", \"http://{private}\", {chat:?}]"),

@@ -37,8 +37,8 @@ pub fn check(line: usize, command: &str, shown: &[String], code: &str, output: &
 pub fn mask(word: &str) -> String {
     let core = word.trim_matches(|c| "(),;.\"".contains(c));
     let is_age = core.starts_with(|c: char| c.is_ascii_digit())
-        && core.ends_with(['s', 'm'])
-        && core.chars().all(|c| c.is_ascii_digit() || "sm".contains(c));
+        && core.ends_with(['s', 'm', 'h', 'd'])
+        && core.chars().all(|c| c.is_ascii_digit() || "smhd".contains(c));
     // Tables print `-` for a duration under a second.
     if is_age || core == "-" || core.parse::<jiff::Timestamp>().is_ok() {
         return word.replace(core, "TIME");

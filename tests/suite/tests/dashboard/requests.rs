@@ -227,7 +227,7 @@ async fn failing_pods_show_the_changes_of_their_template_without_its_secrets() -
     let annotations = json!({ "testbed/fate": "crash-loop", "password": "hunter2" });
     let change = json!({ "spec": { "template": { "metadata": { "annotations": annotations } } } });
     bed.patch("web", "kubectl-edit", &change).await?;
-    bed.wait_for_condition("web", "Ready", "Failed").await?;
+    bed.wait_for_condition("web", "CrashLoop", "CrashLoop").await?;
 
     let served = Served::start(&bed, &[PATIENT]).await?;
     let html = served.html(&format!("?target={}/web", bed.namespace)).await?;

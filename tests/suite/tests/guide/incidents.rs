@@ -66,7 +66,7 @@ $ upgrade && runs 1.0.1",
         chart: RECREATE,
         target: "web",
         session: "\
-$ healthy=$(healthy_template)
+$ eventually 'healthy=$(healthy_template | grep .)'
 $ upgrade --set resources.limits.memory=128Mi
 $ eventually '[ \"$(healthy_template)\" != $healthy ]' && become out-of-memory
 $ kubectl release why web

@@ -25,7 +25,8 @@ async fn twenty_requests_at_once_still_give_every_answer(#[case] overload: Overl
     let scene = Scene::new("crowded").await?;
     let registry = Registry::start(scene.cluster).await?;
     for tag in ["1.0.0", "1.1.0", "2.0.0"] {
-        registry.push("acme/web", tag).await?;
+        let image = registry.push("acme/web", tag).await?;
+        registry.push_index("acme/web", tag, (&image, "amd64"), tag).await?;
     }
     let front = registry.front("acme/web", None).await?;
     front.slow_down(Duration::from_millis(50));

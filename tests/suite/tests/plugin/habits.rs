@@ -63,12 +63,13 @@ async fn one_look_shows_what_waits_and_why() -> Result<()> {
     for (gate, word) in waits {
         let row = list.stdout.lines().find(|line| line.starts_with(&format!("{word} ")));
         has(row.unwrap_or_default(), &[&format!(" {word}:v2.0.0 ")])?;
-        let name = if gate == "Approval" { String::new() } else { format!(" {gate}") };
+        let name =
+            if ["Approval", "Range"].contains(&gate) { String::new() } else { format!(" {gate}") };
         let page = shell.run(&format!("status {word}")).await?;
         has(&page.stdout, &[&format!("v2.0.0{name}: a cause")])?;
     }
     has(&list.stdout, &["hold:v1.9.3"])?;
-    has(&list.stderr, &["any-column: v3.0.0 Range"])?;
+    has(&list.stderr, &["any-column: v3.0.0: a cause"])?;
     ensure!(!list.stdout.contains("current"), "{list:?}");
     assert_eq!(shell.run("status --behind -o name").await?.stdout.lines().count(), waits.len() + 1);
 

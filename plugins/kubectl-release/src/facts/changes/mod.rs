@@ -45,6 +45,7 @@ pub struct Change {
 }
 
 /// One period in which the workload had a template.
+#[derive(Clone, Copy)]
 struct Revision<'s> {
     number: u64,
     template: &'s Value,
@@ -54,8 +55,9 @@ struct Revision<'s> {
 }
 
 impl Changes {
-    /// Returns `None` for a kind of workload that has no revisions.
-    pub fn find(snapshot: &Snapshot, now: Timestamp) -> Option<Self> {
+    /// Returns `None` for a kind of workload that has no revisions. `is_unproven` says that the
+    /// template differs from the last healthy one, so that even an old change may be the cause.
+    pub fn find(snapshot: &Snapshot, is_unproven: bool, now: Timestamp) -> Option<Self> {
         let sets = snapshot.replica_sets.unknown_reason().into_iter();
         let mut unknown = sets.chain(snapshot.controller_revisions.unknown_reason());
         if let Some(why) = unknown.find(|why| why.should_report()) {
@@ -67,7 +69,7 @@ impl Changes {
         let pairs = revisions.iter().zip(revisions.iter().skip(1));
         let changes = pairs.filter_map(|(new, old)| Change::between(old, new, now));
         let entries: Vec<_> = changes.take(MAX_CHANGES).collect();
-        Some(Self { heading: heading(&entries, revisions.last()?, now), entries })
+        Some(Self { heading: heading(&entries, revisions.last()?, is_unproven, now), entries })
     }
 }
 
@@ -81,13 +83,15 @@ impl Change {
     }
 }
 
-fn heading(entries: &[Change], oldest: &Revision<'_>, now: Timestamp) -> String {
-    let latest = entries.iter().find(|change| change.text != RESTARTED);
+fn heading(entries: &[Change], oldest: &Revision<'_>, is_unproven: bool, now: Timestamp) -> String {
+    let latest = entries.iter().find(|change| change.text != RESTARTED).filter(|_| !is_unproven);
     let shows_all = entries.len() < MAX_CHANGES;
     let is_complete = oldest.number <= 1;
 
     let mut heading = match (latest, latest.and_then(|change| change.time)) {
-        (None, _) if is_complete && shows_all => "The pod template has never changed".to_owned(),
+        (None, _) if is_complete && shows_all && !is_unproven => {
+            "The pod template has never changed".to_owned()
+        }
         (_, Some(time)) if now.duration_since(time) >= LONG_AGO => {
             format!("The pod template has not changed for {}", age::format_between(time, now))
         }
@@ -120,10 +124,10 @@ fn revisions(snapshot: &Snapshot) -> Option<Vec<Revision<'_>>> {
     }
 
     let mut replaced = Some(Timestamp::MAX);
-    let earlier: Vec<_> = revisions.iter().skip(1).map(|revision| revision.template).collect();
+    let earlier: Vec<_> = revisions.iter().skip(1).copied().collect();
     for (revision, earlier) in revisions.iter_mut().zip(earlier) {
-        if difference::is_only_images(earlier, revision.template) {
-            revision.attribute(snapshot, replaced);
+        if difference::is_only_images(earlier.template, revision.template) {
+            revision.attribute(snapshot, &earlier, replaced);
         }
         replaced = revision.time;
     }
@@ -155,8 +159,9 @@ fn stored_revisions(snapshot: &Snapshot) -> Vec<Revision<'_>> {
 }
 
 impl Revision<'_> {
-    /// Finds the run with which Belay wrote these images. The next revision began at `replaced`.
-    fn attribute(&mut self, snapshot: &Snapshot, replaced: Option<Timestamp>) {
+    /// Finds the run with which Belay wrote these images over the `earlier` ones. The next revision
+    /// began at `replaced`.
+    fn attribute(&mut self, snapshot: &Snapshot, earlier: &Self, replaced: Option<Timestamp>) {
         use Began::{FirstPin, Repair, Restore, Rollback, Update};
 
         let recorded = self.time.and_then(|time| time.checked_add(RECORDING_DELAY).ok());
@@ -165,8 +170,10 @@ impl Revision<'_> {
         let releases = snapshot.releases.values();
         let runs = releases
             .filter(|release| has_images(self.template, history::images(release)))
+            .filter(|release| !has_images(earlier.template, history::images(release)))
             .flat_map(|release| activations(release).iter().map(move |run| (release, run)));
-        let runs = runs.filter(|(_, run)| run.start_time.0 <= latest);
+        let period = earlier.time.unwrap_or(Timestamp::MIN)..=latest;
+        let runs = runs.filter(|(_, run)| period.contains(&run.start_time.0));
         let Some((release, run)) = runs.max_by_key(|(_, run)| run.start_time.0) else { return };
 
         let began = history::began(release, run);

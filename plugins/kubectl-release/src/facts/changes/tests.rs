@@ -101,7 +101,7 @@ fn snapshot(live: &Value, releases: &[Value]) -> Snapshot {
 }
 
 fn lines(snapshot: &Snapshot) -> Vec<String> {
-    let Changes { heading, entries } = Changes::find(snapshot, at(NOW)).unwrap();
+    let Changes { heading, entries } = Changes::find(snapshot, false, at(NOW)).unwrap();
     let entries = entries.iter().map(|change| format!("{} {}", change.age, change.text));
     [heading].into_iter().chain(entries).collect()
 }
@@ -122,6 +122,11 @@ fn lines(snapshot: &Snapshot) -> Vec<String> {
     &[set(&[1, 3], 999, "1", "9Mi"), set(&[2], 60, "2", "9Mi")],
     &[run("1", 30, "Rollback"), run("2", 59, "Other")],
     &["The pod template has not changed since Belay set the image:", "30s ago image 2 → 1, by Belay", "60s ago image 1 → 2"],
+)]
+#[case::set_back_while_the_operator_was_down(
+    &[set(&[1, 3], 999, "1", "9Mi"), set(&[2], 60, "2", "9Mi")],
+    &[run("1", 999, "Update")],
+    &["Latest changes of the pod template:", "time unknown image 2 → 1", "60s ago image 1 → 2"],
 )]
 #[case::helm_rollback_and_its_repair(
     &[set(&[3], 59, "2", "9Mi"), set(&[2], 60, "1", "9Mi"), set(&[1], 999, "2", "1Mi")],

@@ -91,7 +91,8 @@ impl Diagnosis {
         let setup_problems = setup::find_problems(snapshot, prefix);
         let remarks = remark::collect(&evidence);
         let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup_problems);
-        let changes = if evidence.is_in_trouble() { Changes::find(snapshot, now) } else { None };
+        let is_unproven = evidence.template_change().is_some();
+        let changes = evidence.is_in_trouble().then(|| Changes::find(snapshot, is_unproven, now));
 
         Self {
             state,
@@ -103,7 +104,7 @@ impl Diagnosis {
             remarks,
             next_steps: next,
             retry,
-            changes,
+            changes: changes.flatten(),
         }
     }
 

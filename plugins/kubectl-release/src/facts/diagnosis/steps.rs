@@ -131,13 +131,12 @@ fn order_for_incident(
     let first = match evidence.template_change() {
         _ if evidence.stall() == Some(StalledReason::StuckPod) => return None,
         Some(_) => UNDO_CHANGE,
-        None if has_verdict && evidence.has_failed() => {
-            adviser.step_for_other_container().unwrap_or(READ_FIRST)
-        }
+        None if has_verdict && evidence.has_failed() => READ_FIRST,
         None => return None,
     };
 
     let mut ordered = vec![first.into()];
+    ordered.extend(adviser.step_for_other_container().map(Suggestion::from));
     if evidence.troubled_pod.is_some_and(|pod| pod.line.status == "CrashLoopBackOff") {
         ordered.push(NextStep::PodLogs.into());
     } else if let Some(pod) = &evidence.unready_pod {

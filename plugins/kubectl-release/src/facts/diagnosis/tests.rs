@@ -280,7 +280,7 @@ fn saying_ready(mut scene: Scene, message: &str) -> Scene {
     scene
 }
 
-/// 0.4.0 has been healthy. The scene has no Releases that `rollback` could read, so one is offered.
+/// 0.3.0 and then 0.4.0 have been healthy.
 #[rstest]
 #[case::no_change(failed(), "read the log", true)]
 #[case::a_change(failed().saying(CHANGED), "if that change came before", true)]
@@ -302,7 +302,13 @@ fn after_the_verdict_a_rollback_comes_later_and_with_its_condition(
     #[case] first: &str,
     #[case] is_offered: bool,
 ) {
-    let mut scene = scene.ran("v0.4.0", "Healthy");
+    let mut scene = scene.ran("v0.3.0", "Healthy").ran("v0.4.0", "Healthy");
+    for (release, tag) in scene.releases.iter_mut().zip(["0.3.0", "0.4.0"]) {
+        let image = format!("acme/cart:{tag}");
+        release["status"]["images"] = json!([{ "container": "app", "asked": image }]);
+    }
+    let run = json!({ "ordinal": 1, "startTime": at(950), "verdict": "Healthy" });
+    scene.releases[1]["status"]["activations"] = json!([run]);
     scene.status.active = Some("cart-v0.4.0".to_owned());
     let diagnosis = scene.diagnosis();
 
@@ -384,11 +390,11 @@ fn a_blocked_version_is_the_next_step_if_nothing_else_can_serve() {
 }
 
 #[rstest]
-#[case(failed().without_pods(), Gate::Approval, "approve cart v0.6.0")]
-#[case(failed().without_pods().annotated("window", "02:00-03:00 UTC"), Gate::Approval, "approve cart v0.6.0 --now")]
-#[case(stalled(StalledReason::Broken), Gate::Window, "approve cart v0.6.0 --now")]
-#[case(held(failed()), Gate::Hold, "resume cart")]
-#[case(rolled_back(), Gate::Approval, "approve cart v0.6.0")]
+#[case(failed().without_pods(), Gate::Approval, "approve cart -n shop v0.6.0")]
+#[case(failed().without_pods().annotated("window", "02:00-03:00 UTC"), Gate::Approval, "approve cart -n shop v0.6.0 --now")]
+#[case(stalled(StalledReason::Broken), Gate::Window, "approve cart -n shop v0.6.0 --now")]
+#[case(held(failed()), Gate::Hold, "resume cart -n shop")]
+#[case(rolled_back(), Gate::Approval, "approve cart -n shop v0.6.0")]
 fn nobody_is_told_to_publish_while_a_newer_version_waits(
     #[case] scene: Scene,
     #[case] gate: Gate,

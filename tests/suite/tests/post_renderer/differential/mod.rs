@@ -454,7 +454,8 @@ impl Comparison {
             ensure!(self.live().await? == before, "a dry run changed something");
             return Ok(());
         }
-        if run == Run::Upgrade && !self.belay.flags.is_empty() {
+        // An object that a hook has deleted has lost its other owners, so the next upgrade differs.
+        if run == Run::Upgrade && !self.belay.flags.is_empty() && deleted_by_hook.is_empty() {
             self.belay.release.require_empty_diff(&format!("{} {flags}", self.belay.flags)).await?;
         }
         if run == Run::Failure && flags.contains("--rollback-on-failure") {

@@ -90,7 +90,8 @@ impl Bed {
         let cluster = Cluster::start(Options::server_alone()).await?;
         let registry = Registry::start(&cluster).await?;
         for tag in ["1.0.0", "1.1.0", "2.0.0"] {
-            registry.push("acme/web", tag).await?;
+            let image = registry.push("acme/web", tag).await?;
+            registry.push_index("acme/web", tag, (&image, "amd64"), tag).await?;
         }
         // The front serves that one repository under every name.
         let front = registry.front("acme/web", Some(("bench", "secret"))).await?;
