@@ -257,25 +257,6 @@ pub struct ContainerFacts {
     pub has_liveness_probe: bool,
 }
 
-impl ContainerFacts {
-    /// A container that has no status yet.
-    pub fn new(name: ContainerName) -> Self {
-        Self {
-            name,
-            waiting: None,
-            message: None,
-            restarts: 0,
-            pulled: false,
-            digest: None,
-            ready: false,
-            running: false,
-            started: None,
-            exit: None,
-            has_liveness_probe: false,
-        }
-    }
-}
-
 /// How a container exited.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

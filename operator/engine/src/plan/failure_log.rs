@@ -8,7 +8,7 @@
 use belay_api::{Release, conditions::find, reasons::HealthyReason, target::StalledReason};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{ApplyReason, Intent, Lookup, Plan, Step, rollout::Rollout, target_view::Target};
+use super::{ApplyReason, Intent, Lookup, Plan, Rollout, Step, target_view::Target};
 use crate::{
     failure_log::{FailureState, LogQuery, LogSource, LogSubject, has_log},
     history::{is_proven, open_activation, tag},

@@ -9,10 +9,7 @@ use belay_api::{Release, Signature, annotations::AnnotationKey, conditions::AVAI
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Step,
-    common::objects::annotate_release,
-    findings::Findings,
-    rollout::{PodHealth, Rollout},
+    PodHealth, Rollout, Step, common::objects::annotate_release, findings::Findings,
     target_view::Target,
 };
 use crate::{

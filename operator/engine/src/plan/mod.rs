@@ -29,7 +29,6 @@ mod read_only;
 mod record;
 mod report;
 mod retention;
-mod rollout;
 mod saved_settings;
 mod source;
 mod stateful_set;
@@ -63,8 +62,7 @@ pub use self::{
 };
 use self::{
     findings::{Findings, Stall},
-    output::StageOutcome,
-    rollout::Rollout,
+    output::{PodHealth, Rollout, StageOutcome},
     source::rebuild,
     target_view::Target,
 };

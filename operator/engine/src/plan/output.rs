@@ -1,4 +1,4 @@
-//! The plan that the engine hands to the controller.
+//! What the stages hand to each other, and the plan that the engine hands to the controller.
 
 use belay_api::{
     NamedValue as _,
@@ -9,9 +9,30 @@ use serde::{Deserialize, Serialize};
 
 use super::{Intent, Step};
 use crate::{
-    analysis::TemplateQuery, driver::DriverRequest, failure_log::LogQuery, message::Message,
-    migration::MigrationQuery,
+    analysis::TemplateQuery, driver::DriverRequest, failure_log::LogQuery, judge::RolloutState,
+    message::Message, migration::MigrationQuery,
 };
+
+/// The state of the active Release, which the stage `record` tells the later stages.
+#[derive(Default)]
+pub(super) struct Rollout {
+    /// `None` without an active Release, and until its activation is stored.
+    pub(super) state: Option<RolloutState>,
+    /// Whether the bake waits until KEDA has resumed.
+    pub(super) awaits_autoscaling: bool,
+    pub(super) pod_health: PodHealth,
+}
+
+/// How the pods are doing after the bake.
+#[derive(Default)]
+pub(super) enum PodHealth {
+    #[default]
+    Serving,
+    /// Too few pods have been available for over a minute, but none has failed.
+    Starting,
+    /// Pods crash or stay unavailable. The text describes how.
+    Failing(String),
+}
 
 /// How the stages before `report` ended.
 pub(super) enum StageOutcome {

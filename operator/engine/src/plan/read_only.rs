@@ -11,13 +11,11 @@ use belay_api::{
 };
 
 use super::{
-    Plan, StageOutcome, Step,
+    Plan, Rollout, StageOutcome, Step,
     common::{analysis::Deployer, policy::Readiness, rollback_status::RollbackEnd},
     decide,
     findings::{Findings, Stall},
-    pause, report,
-    rollout::Rollout,
-    stateful_set,
+    pause, report, stateful_set,
     target_view::Target,
 };
 use crate::{

@@ -8,9 +8,8 @@ use belay_api::annotations::Mode;
 use jiff::Timestamp;
 
 use super::{
-    Step,
+    Rollout, Step,
     findings::{Findings, Stall},
-    rollout::Rollout,
     target_view::Target,
 };
 use crate::{

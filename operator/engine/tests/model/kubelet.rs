@@ -5,7 +5,10 @@ use belay_engine::{
     judge::{ContainerFacts, PodFacts},
 };
 
-use crate::world::{World, at, number_of, origin};
+use crate::{
+    containers::new_container,
+    world::{World, at, number_of, origin},
+};
 
 const CRASH: &str = "CrashLoopBackOff";
 const SIDECAR_CRASH: &str = "CrashLoopBackOff of the proxy";
@@ -127,7 +130,7 @@ impl Pod {
             ready: self.ready,
             running,
             started: running.then(|| at(self.started)),
-            ..ContainerFacts::new(container.clone())
+            ..new_container(container.clone())
         };
         if self.waiting == Some(SIDECAR_CRASH) {
             container.name = "proxy".parse().unwrap();

@@ -17,6 +17,8 @@ mod accidents;
 mod actors;
 mod chat;
 mod commits;
+#[path = "../common/containers.rs"]
+mod containers;
 mod deploy;
 mod deployment;
 mod digests;

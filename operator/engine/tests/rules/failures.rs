@@ -17,6 +17,7 @@ use rstest::rstest;
 use crate::{
     act::{applies, writes_workload},
     case::{Case, DAY, Fate, HOUR, at, digest, image, name_of},
+    containers::new_container,
 };
 
 /// The pods of this release never become ready, but those of later rollouts do.
@@ -245,7 +246,7 @@ fn stuck(case: &Case, waiting: &str, message: &str) -> PodFacts {
         containers: vec![ContainerFacts {
             waiting: Some(waiting.to_owned()),
             message: Some(message.to_owned()),
-            ..ContainerFacts::new("app".parse().unwrap())
+            ..new_container("app".parse().unwrap())
         }],
         ..PodFacts::default()
     }

@@ -16,6 +16,7 @@ use rstest::rstest;
 use crate::{
     act::{applies, writes_workload},
     case::{Case, DAY, Fate, HOUR, REPOSITORY, at, digest, image, name_of},
+    containers::new_container,
     news::news,
 };
 
@@ -95,7 +96,7 @@ impl Case {
                 ready: true,
                 running: true,
                 digest: letter.map(digest),
-                ..ContainerFacts::new("app".parse().unwrap())
+                ..new_container("app".parse().unwrap())
             }],
             ..PodFacts::default()
         };

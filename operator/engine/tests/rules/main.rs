@@ -15,6 +15,8 @@ mod availability;
 mod backup;
 mod baseline;
 mod case;
+#[path = "../common/containers.rs"]
+mod containers;
 mod cull;
 mod drivers;
 mod ended_pods;

@@ -13,6 +13,7 @@ use serde_json::{from_value, json};
 use crate::{
     act::applies,
     case::{Case, DAY, Fate, HOUR, at, image},
+    containers::new_container,
     news::news,
 };
 
@@ -87,7 +88,7 @@ fn a_crash_loop_beside_healthy_old_pods_is_announced_once_before_its_verdict(
             waiting: (!running).then(|| "CrashLoopBackOff".to_owned()),
             restarts,
             running,
-            ..ContainerFacts::new("app".parse().unwrap())
+            ..new_container("app".parse().unwrap())
         };
         let old = PodFacts { created: at(case.now - DAY), ready: true, ..PodFacts::default() };
         let new =

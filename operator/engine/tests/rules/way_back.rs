@@ -11,6 +11,7 @@ use rstest::rstest;
 use crate::{
     act::applies,
     case::{Case, DAY, Fate, HOUR, REPOSITORY, at, digest, held_by, image},
+    containers::new_container,
     fixed_tag::pinned,
     versions::tags::{following, show},
 };
@@ -25,7 +26,7 @@ fn answer(letter: char, lacks: &[&str]) -> ImageAnswer {
 }
 
 fn app() -> ContainerFacts {
-    ContainerFacts { pulled: true, ..ContainerFacts::new("app".parse().unwrap()) }
+    ContainerFacts { pulled: true, ..new_container("app".parse().unwrap()) }
 }
 
 /// Two pods of the current template.

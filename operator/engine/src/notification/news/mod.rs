@@ -5,7 +5,6 @@
 
 mod helm_job;
 mod next_step;
-mod outage;
 mod release;
 mod rollback;
 mod situation;

@@ -3,7 +3,7 @@
 use belay_api::{
     Release,
     annotations::AnnotationKey,
-    conditions::APPROVAL_REQUESTED,
+    conditions::{APPROVAL_REQUESTED, AVAILABLE},
     gates::Verdict,
     reasons::{ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason},
     release::Activation,
@@ -19,9 +19,11 @@ use crate::{
     approval::pinned_images,
     history::{
         self, Began, activations, began, changed_by, condition, excuse, from_release_name,
-        has_ended, last_activation, name, open_activation, tag, to_release_name, verdict,
+        has_ended, is_unavailable, last_activation, name, open_activation, tag, to_release_name,
+        verdict,
     },
     notification::{Event, EventKind},
+    stored::reports_outage,
 };
 
 /// How the open activation of a Release has turned out.
@@ -259,6 +261,19 @@ impl NotifiedTarget<'_> {
             })
         })?;
         Some(tag(accepted))
+    }
+
+    /// Announces that too few pods of a healthy version are available, and that enough are again.
+    fn outage_event(&self, before: &Release, after: &Release) -> Option<Event> {
+        let available = condition(after, AVAILABLE)?;
+        // Belay 0.6 has stored some outages only in the target's status, and announced them.
+        let was_announced = self.status.is_some_and(reports_outage);
+        let kind = match (is_unavailable(before), is_unavailable(after)) {
+            (false, true) if !was_announced => EventKind::Unavailable,
+            (true, false) => EventKind::Available,
+            _ => return None,
+        };
+        Some(self.event(kind, self.previous_version(after), Some(tag(after)), available))
     }
 }
 

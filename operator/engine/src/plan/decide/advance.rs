@@ -20,10 +20,9 @@ use crate::{
     message::Message,
     observed::Accuracy,
     plan::{
-        deploy,
+        Rollout, deploy,
         findings::{ClosedGate, Findings, Stall},
         group,
-        rollout::Rollout,
         source::fixed_tag,
         target_view::Target,
     },

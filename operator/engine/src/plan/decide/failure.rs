@@ -26,7 +26,7 @@ use crate::{
     },
     judge::{RolloutState, health, judge, pods},
     plan::{
-        Step,
+        Rollout, Step,
         common::{
             analysis::Deployer,
             objects::update_release,
@@ -34,7 +34,6 @@ use crate::{
         },
         findings::{Findings, Stall},
         healthy_template::{policy_waits_until, without_undone_change},
-        rollout::Rollout,
         target_view::Target,
     },
     stored::POLICY_WAITS,

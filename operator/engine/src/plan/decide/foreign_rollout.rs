@@ -9,9 +9,9 @@ use jiff::{SignedDuration, Timestamp};
 use crate::{
     judge::RolloutState,
     plan::{
+        Rollout,
         findings::{Findings, Progress, Stall},
         healthy_template::with_change,
-        rollout::Rollout,
         target_view::Target,
     },
     stored::FOREIGN_ROLLOUT,

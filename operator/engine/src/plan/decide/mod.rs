@@ -31,11 +31,10 @@ pub(super) use self::{
 };
 use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};
 use super::{
-    Step,
+    Rollout, Step,
     deploy::Choice,
     findings::{Findings, Stall, gitops_message},
     group,
-    rollout::Rollout,
     source::rebuild,
     target_view::Target,
 };

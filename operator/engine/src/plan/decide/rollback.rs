@@ -23,11 +23,10 @@ use crate::{
     },
     judge::RolloutState,
     plan::{
-        Lookup, Step,
+        Lookup, Rollout, Step,
         common::rollback_status::RollbackEnd,
         findings::{Findings, Progress},
         healthy_template,
-        rollout::Rollout,
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
     },

@@ -126,12 +126,30 @@ impl Choice {
     }
 }
 
+/// The members that block the tag `typed`, each once, if Helm deploys it together with its chart.
+///
+/// Only the version's own history counts here. Whatever else is wrong with the workload, such as an
+/// invalid setting, may be just what the upgrade corrects.
+///
+/// # Errors
+/// It is no tag, or only a rollback leads to it.
+pub(crate) fn members_that_block(target: &Target<'_>, typed: &str) -> Result<Vec<String>, Refusal> {
+    let candidate = version::resolve(target, typed)?;
+    version::check_order(target, &candidate)?;
+    if target.live_version().tag == candidate.tag {
+        return Ok(Vec::new());
+    }
+    check_accepted_request(target, &candidate)?;
+
+    let blocks = checks::blocks_not_allowed(target, &candidate);
+    let mut members: Vec<_> = blocks.map(|(member, _)| member.to_owned()).collect();
+    members.dedup();
+    Ok(members)
+}
+
 /// Refuses a version that is lower than one which waits for its turn. It would be refused a moment
 /// later too, and the slower of two CI jobs must not win.
-pub(super) fn check_accepted_request(
-    target: &Target<'_>,
-    candidate: &Candidate,
-) -> Result<(), Refusal> {
+fn check_accepted_request(target: &Target<'_>, candidate: &Candidate) -> Result<(), Refusal> {
     let Some(waiting) = state::accepted_candidate(target) else { return Ok(()) };
     if !version::is_lower(target, &candidate.tag, target.order.ordinary_tag(&waiting.tag)) {
         return Ok(());

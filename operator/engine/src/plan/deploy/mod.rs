@@ -4,7 +4,6 @@
 //! selected one, and goes the way of any other update.
 
 mod answer;
-mod by_helm;
 mod checks;
 mod choice;
 mod notes;
@@ -15,7 +14,7 @@ mod version;
 pub use self::choice::Choice;
 pub(super) use self::{
     answer::{accept, end_earlier_hold, refuse},
-    by_helm::members_that_block,
+    choice::members_that_block,
     notes::{describe_miscount, explain_choice},
     ordinary::ReleaseCheck,
     state::{

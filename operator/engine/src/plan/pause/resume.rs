@@ -23,9 +23,8 @@ use crate::{
     judge::RolloutState,
     observed::Scaler,
     plan::{
-        Lookup,
+        Lookup, Rollout,
         findings::{Findings, Progress},
-        rollout::Rollout,
         target_view::Target,
     },
     time,

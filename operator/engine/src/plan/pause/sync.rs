@@ -26,7 +26,7 @@ use crate::{
     judge::RolloutState,
     observed::ClaimFacts,
     plan::{
-        Lookup, StageOutcome, Step, findings::Findings, rollout::Rollout, source::rebuild,
+        Lookup, Rollout, StageOutcome, Step, findings::Findings, source::rebuild,
         target_view::Target,
     },
     time,

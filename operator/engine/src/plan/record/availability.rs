@@ -16,11 +16,10 @@ use crate::{
     history::{DURING_FOREIGN_ROLLOUT, condition, is_unavailable},
     judge::{RolloutState, health, pods},
     plan::{
-        Step,
+        PodHealth, Rollout, Step,
         common::objects::{put_condition, update_release},
         findings::Findings,
         healthy_template::{is_undone, with_change},
-        rollout::{PodHealth, Rollout},
         target_view::Target,
     },
     stored::UNAVAILABLE,

@@ -12,8 +12,7 @@ mod verdict;
 
 pub(super) use self::activation::push_activation;
 use super::{
-    Step, common::analysis::Deployer, findings::Findings, pause, rollout::Rollout,
-    target_view::Target,
+    Rollout, Step, common::analysis::Deployer, findings::Findings, pause, target_view::Target,
 };
 use crate::observed::Registries;
 

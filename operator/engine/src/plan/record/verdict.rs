@@ -20,11 +20,10 @@ use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
     judge::{RolloutFailure, RolloutLimits, RolloutState, judge, pods::old_pods_remain},
     plan::{
-        Step,
+        Rollout, Step,
         common::objects::{ReleaseHealth, put_condition, put_health, update_release},
         findings::{Findings, Progress},
         healthy_template, pause,
-        rollout::Rollout,
         target_view::Target,
     },
     stored::WORKLOAD_PAUSED,

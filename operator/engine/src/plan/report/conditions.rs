@@ -23,10 +23,9 @@ use crate::{
     judge::{RolloutState, pods::find_trouble},
     message::Message,
     plan::{
-        StageOutcome,
+        PodHealth, Rollout, StageOutcome,
         findings::{Conclusions, Progress},
         healthy_template::describe_change,
-        rollout::{PodHealth, Rollout},
         target_view::Target,
     },
     stored::{FOREIGN_ROLLOUT, template_change},

@@ -8,9 +8,8 @@ use crate::{
     history::open_activation,
     judge::RolloutState,
     plan::{
-        Lookup, SharedLimitDemand, Slot, StageOutcome, Step,
+        Lookup, Rollout, SharedLimitDemand, Slot, StageOutcome, Step,
         findings::{Conclusions, Progress},
-        rollout::Rollout,
         target_view::Target,
     },
 };

@@ -14,9 +14,8 @@ use jiff::Timestamp;
 
 use self::conditions::TargetHealth;
 use super::{
-    Plan, StageOutcome,
+    Plan, Rollout, StageOutcome,
     findings::{Findings, Stall},
-    rollout::Rollout,
     target_view::Target,
 };
 use crate::{

@@ -17,10 +17,9 @@ use crate::{
     image::ImageRef,
     observed::{SourceAnswer, WorkloadFacts},
     plan::{
-        StageOutcome,
+        Rollout, StageOutcome,
         findings::{Conclusions, ImageRevert, WantedImage},
         pause,
-        rollout::Rollout,
         target_view::Target,
     },
     settings::Settings,

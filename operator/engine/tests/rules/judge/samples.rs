@@ -9,6 +9,8 @@ use belay_engine::{
     },
 };
 
+use crate::containers::new_container;
+
 /// The time at which Belay applied the image.
 pub(crate) const T: i64 = 100_000;
 pub(crate) const GAVE_UP: &str = "ProgressDeadlineExceeded";
@@ -84,7 +86,7 @@ pub(crate) fn waiting(mut pod: PodFacts, container: &str, reason: &str, message:
     pod.containers.push(ContainerFacts {
         waiting: Some(reason.to_owned()),
         message: Some(message.to_owned()),
-        ..ContainerFacts::new(container.parse().unwrap())
+        ..new_container(container.parse().unwrap())
     });
     pod
 }
