@@ -7,10 +7,9 @@ use belay_api::{
     conditions::{AT_FAULT, CONTAINERS_STARTED},
     reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
-    history::{analysis_failure, condition, excuse, has_failed, last_activation},
+    history::{analysis_failure, excuse, false_condition, has_failed, last_activation},
     stored::template_change,
 };
 
@@ -84,8 +83,4 @@ fn steps_for<Reason: NamedValue + FromStr>(
     let condition = false_condition(release, condition_type)?;
     let reason: Reason = condition.reason.parse().ok()?;
     Some(reason.steps())
-}
-
-fn false_condition<'r>(release: &'r Release, condition_type: &str) -> Option<&'r Condition> {
-    condition(release, condition_type).filter(|condition| condition.status == "False")
 }

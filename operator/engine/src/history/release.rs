@@ -106,6 +106,14 @@ pub fn condition<'r>(release: &'r Release, condition_type: &str) -> Option<&'r C
     find(&release.status.as_ref()?.conditions, condition_type)
 }
 
+pub(crate) fn true_condition<'r>(release: &'r Release, type_: &str) -> Option<&'r Condition> {
+    condition(release, type_).filter(|condition| condition.status == "True")
+}
+
+pub(crate) fn false_condition<'r>(release: &'r Release, type_: &str) -> Option<&'r Condition> {
+    condition(release, type_).filter(|condition| condition.status == "False")
+}
+
 /// The reason of a condition, as its enum.
 pub fn reason<R: FromStr>(release: &Release, condition_type: &str) -> Option<R> {
     condition(release, condition_type)?.reason.parse().ok()
@@ -128,7 +136,7 @@ pub fn has_finished_rollout(release: &Release) -> bool {
 
 /// Whether it had too few available pods after it had become healthy.
 pub fn is_unavailable(release: &Release) -> bool {
-    condition(release, AVAILABLE).is_some_and(|available| available.status == "False")
+    false_condition(release, AVAILABLE).is_some()
 }
 
 /// Whether the rollout of the last activation failed.

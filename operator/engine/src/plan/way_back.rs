@@ -9,7 +9,7 @@ use belay_api::{
 
 use super::{
     Step,
-    common::objects::{put_condition, update_release, write_digests},
+    common::objects::{update_condition, update_release, write_digests},
     findings::Findings,
     target_view::Target,
 };
@@ -106,13 +106,5 @@ fn record_crashes(target: &Target<'_>, active: &Release) -> Option<Step> {
         // A version that is known to work has failed in a later rollout.
         target.failing_pod()?
     };
-    update_release(active, |status| {
-        put_condition(
-            &mut status.conditions,
-            Note::CrashLoop,
-            ConditionStatus::True,
-            &message,
-            target.now,
-        );
-    })
+    update_condition(active, Note::CrashLoop, ConditionStatus::True, &message, target.now)
 }

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, has_reason};
 use crate::{
-    history::{condition, is_begun_by_helm, is_proven, last_activation, tag},
+    history::{is_begun_by_helm, is_proven, last_activation, tag, true_condition},
     notification::{Event, EventKind},
 };
 
@@ -51,11 +51,8 @@ impl NotifiedTarget<'_> {
     /// The version that stays, if the `running` one has been healthy before. Helm's revision may
     /// have one that a person has rolled back since, which the operator is about to replace.
     fn version_returned_to(&self, running: Option<&str>) -> Option<String> {
-        let is_good = |release: &&Release| {
-            let is_blocked =
-                condition(release, "Blocked").is_some_and(|block| block.status == "True");
-            is_proven(release) && !is_blocked
-        };
+        let is_good =
+            |release: &&Release| is_proven(release) && true_condition(release, "Blocked").is_none();
         let running = self.release_of(running).filter(|running| is_proven(running))?;
         if is_good(&running) {
             return Some(tag(running).to_owned());

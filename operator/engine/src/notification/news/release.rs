@@ -19,8 +19,8 @@ use crate::{
     approval::pinned_images,
     history::{
         self, Began, activations, began, changed_by, condition, excuse, from_release_name,
-        has_ended, is_unavailable, last_activation, name, open_activation, tag, to_release_name,
-        verdict,
+        has_ended, is_unavailable, last_activation, name, open_activation, reason, succeeded_time,
+        tag, to_release_name, true_condition, verdict,
     },
     notification::{Event, EventKind},
     stored::reports_outage,
@@ -66,27 +66,19 @@ impl NotifiedTarget<'_> {
     fn result_of<'r>(&self, release: &'r Release) -> Option<ActivationResult<'r>> {
         let ordinal = open_activation(release)?.ordinal;
         let healthy = condition(release, "Healthy")?;
-        let required = condition(release, "RollbackRequired");
 
         if healthy.status == "False" {
             return Some(ActivationResult { kind: EventKind::Failed, ordinal, condition: healthy });
         }
-        if let Some(required) = required
-            && required.status == "True"
-        {
-            return Some(ActivationResult {
-                kind: EventKind::Failed,
-                ordinal,
-                condition: required,
-            });
+        if let Some(condition) = true_condition(release, "RollbackRequired") {
+            return Some(ActivationResult { kind: EventKind::Failed, ordinal, condition });
         }
 
         // Without an analysis, a pipeline's deployment has succeeded once it has ended.
         let is_good =
             healthy.status == "True" || has_reason(healthy, HealthyReason::AnalysisMissing);
-        let is_being_analysed = required.is_some_and(|required| {
-            has_reason(required, RollbackRequiredReason::AnalysisInProgress)
-        });
+        let is_being_analysed =
+            reason(release, "RollbackRequired") == Some(RollbackRequiredReason::AnalysisInProgress);
         if !is_good || is_being_analysed || self.is_deploying(release) {
             return None;
         }
@@ -96,21 +88,16 @@ impl NotifiedTarget<'_> {
     /// Whether a pipeline is still deploying the Release. The end time is read from the status. Its
     /// annotation is set before the status is written, so it would look the same before and after.
     fn is_deploying(&self, release: &Release) -> bool {
-        let start = annotation(
-            &release.metadata,
-            &self.settings.prefix,
-            AnnotationKey::DeploymentStartTime,
-        );
-        let progress = release.status.as_ref().and_then(|status| status.progress.as_ref());
-        start.is_some() && progress.is_none_or(|progress| progress.succeeded_time.is_none())
+        let key = AnnotationKey::DeploymentStartTime;
+        let has_started = annotation(&release.metadata, &self.settings.prefix, key).is_some();
+        has_started && succeeded_time(release).is_none()
     }
 
     /// Whether the Release's success is announced as an update. It is not for the version that
     /// Belay found running, for a version that runs again, or for the destination of a Rollback,
     /// which has its own notification.
     fn is_update(&self, release: &Release) -> bool {
-        let is_baseline = condition(release, "Active")
-            .is_some_and(|active| has_reason(active, ActiveReason::Baseline));
+        let is_baseline = reason(release, "Active") == Some(ActiveReason::Baseline);
         !is_baseline && !self.is_rollback_destination(release) && !self.runs_again(release)
     }
 
@@ -279,10 +266,8 @@ impl NotifiedTarget<'_> {
 
 /// The condition `Blocked`, if the write has blocked the Release or changed what the block means.
 fn new_block<'r>(before: &Release, after: &'r Release) -> Option<&'r Condition> {
-    let block = condition(after, "Blocked").filter(|block| block.status == "True")?;
-    let Some(old) = condition(before, "Blocked").filter(|old| old.status == "True") else {
-        return Some(block);
-    };
+    let block = true_condition(after, "Blocked")?;
+    let Some(old) = true_condition(before, "Blocked") else { return Some(block) };
 
     // A migration that fails again changes only the message, which names its new Job.
     let has_failed_again = last_activation(after).is_none()

@@ -21,7 +21,7 @@ use serde_json::json;
 use super::objects::{annotate_release, put_whole_condition, update_release};
 use crate::{
     analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, ListedChecks, TemplateQuery},
-    history::{History, condition, last_activation},
+    history::{History, condition, last_activation, true_condition},
     observed::WorkloadFacts,
     plan::{Lookup, Step, findings::Findings},
     time,
@@ -40,7 +40,7 @@ pub(crate) enum Deployer<'w> {
 }
 
 pub(crate) fn analysis_started(release: &Release) -> bool {
-    condition(release, ANALYSIS_STARTED).is_some_and(|condition| condition.status == "True")
+    true_condition(release, ANALYSIS_STARTED).is_some()
 }
 
 /// The label by which the plugin lists Releases from pipelines without reading all others.
@@ -85,13 +85,7 @@ impl History<'_> {
                 return None;
             }
             return update_release(release, |status| {
-                self.put_typed_condition(
-                    status,
-                    ANALYSIS_STARTED,
-                    ConditionStatus::False,
-                    AnalysisStartedReason::Unavailable,
-                    &why,
-                );
+                self.put_started(status, AnalysisStartedReason::Unavailable, &why);
                 if facts.is_not_installed {
                     self.mark_analysis_missing(status);
                 }
@@ -117,15 +111,13 @@ impl History<'_> {
         } else {
             AnalysisStartedReason::TemplatesSkipped
         };
-        update_release(release, |status| {
-            self.put_typed_condition(
-                status,
-                ANALYSIS_STARTED,
-                ConditionStatus::True,
-                reason,
-                &skipped,
-            );
-        })
+        update_release(release, |status| self.put_started(status, reason, &skipped))
+    }
+
+    /// Sets `AnalysisStarted`, whose status follows from its reason.
+    fn put_started(&self, status: &mut ReleaseStatus, reason: AnalysisStartedReason, why: &str) {
+        let has_started = ConditionStatus::from(reason != AnalysisStartedReason::Unavailable);
+        self.put_typed_condition(status, ANALYSIS_STARTED, has_started, reason, why);
     }
 
     /// Stores which templates applied to a pipeline's Release that was replaced before its analysis

@@ -3,7 +3,10 @@
 use belay_api::{
     Release,
     annotations::AnnotationKey,
-    conditions::{ConditionStatus, ReleaseState, State},
+    conditions::{
+        ConditionStatus::{self, False, True, Unknown},
+        ReleaseState, State,
+    },
     reasons::{HealthyReason, ReleaseReadyReason},
     release::ReleaseStatus,
 };
@@ -41,37 +44,30 @@ pub(crate) fn put_whole_condition(conditions: &mut Vec<Condition>, mut new: Cond
     *old = new;
 }
 
-/// A Release's conditions `Healthy` and `Ready`, which change together.
-pub(crate) struct ReleaseHealth<'m> {
-    pub(crate) healthy: ConditionStatus,
-    pub(crate) healthy_reason: HealthyReason,
-    /// The status of `Ready` follows from its reason.
-    pub(crate) ready_reason: ReleaseReadyReason,
-    pub(crate) message: &'m str,
-}
-
-pub(crate) fn put_health(status: &mut ReleaseStatus, health: &ReleaseHealth<'_>, now: Timestamp) {
-    let state = ReleaseState::from(health.healthy_reason);
-    put_condition(&mut status.conditions, state, health.healthy, health.message, now);
-
-    let ready = match health.ready_reason {
-        ReleaseReadyReason::Healthy => ConditionStatus::True,
-        ReleaseReadyReason::Failed
-        | ReleaseReadyReason::RolledBack
+/// Sets a Release's conditions `Healthy` and `Ready`, which change together. The status of both
+/// follows from the reason of `Ready`.
+pub(crate) fn put_health(
+    status: &mut ReleaseStatus,
+    healthy_reason: HealthyReason,
+    ready_reason: ReleaseReadyReason,
+    message: &str,
+    now: Timestamp,
+) {
+    let (healthy, ready) = match ready_reason {
+        ReleaseReadyReason::Healthy => (True, True),
+        ReleaseReadyReason::Failed => (False, False),
+        ReleaseReadyReason::RolledBack
         | ReleaseReadyReason::Superseded
-        | ReleaseReadyReason::Blocked => ConditionStatus::False,
+        | ReleaseReadyReason::Blocked => (Unknown, False),
         ReleaseReadyReason::Pausing
         | ReleaseReadyReason::Rolling
         | ReleaseReadyReason::Baking
-        | ReleaseReadyReason::ScaledToZero => ConditionStatus::Unknown,
+        | ReleaseReadyReason::ScaledToZero => (Unknown, Unknown),
     };
-    put_condition(
-        &mut status.conditions,
-        ReleaseState::from(health.ready_reason),
-        ready,
-        health.message,
-        now,
-    );
+
+    let conditions = &mut status.conditions;
+    put_condition(conditions, ReleaseState::from(healthy_reason), healthy, message, now);
+    put_condition(conditions, ReleaseState::from(ready_reason), ready, message, now);
 }
 
 pub(crate) fn write_block(release: &Release, block: &Block) -> Step {
@@ -116,4 +112,15 @@ pub(crate) fn update_release(
         return None;
     }
     Some(write_release(release, status))
+}
+
+/// Writes one condition of a Release, unless it is stored already.
+pub(crate) fn update_condition(
+    release: &Release,
+    state: impl State,
+    status: ConditionStatus,
+    message: &str,
+    now: Timestamp,
+) -> Option<Step> {
+    update_release(release, |new| put_condition(&mut new.conditions, state, status, message, now))
 }

@@ -20,9 +20,9 @@ use super::{Rule, decide_to_write};
 use crate::{
     advice::rollback_reason,
     history::{
-        analysis_failure, condition, has_ended, has_failed, is_unavailable, is_written_by_other,
-        last_activation, must_roll_back, name, open_activation, rollback_name, tag,
-        to_release_name,
+        analysis_failure, false_condition, has_ended, has_failed, is_unavailable,
+        is_written_by_other, last_activation, must_roll_back, name, open_activation, rollback_name,
+        tag, to_release_name,
     },
     judge::{RolloutState, health, judge, pods},
     plan::{
@@ -111,7 +111,7 @@ fn end_run_if_recovered(
     active: &Release,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let failed = condition(active, "Healthy").filter(|healthy| healthy.status == "False")?;
+    let failed = false_condition(active, "Healthy")?;
     // Pods that serve do not disprove a failed analysis, and a workload without pods shows nothing.
     if analysis_failure(active).is_some() || !target.has_pods() {
         return None;

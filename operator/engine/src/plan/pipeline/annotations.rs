@@ -241,16 +241,12 @@ impl Pipeline<'_> {
         };
 
         let message = next.map(|next| format!("replaced by {}", name(next)));
-        put_condition(
-            &mut status.conditions,
-            ReleaseState::from(active),
-            False,
-            message.as_deref().unwrap_or_default(),
-            now,
-        );
+        let conditions = &mut status.conditions;
+        let text = message.as_deref().unwrap_or_default();
+        put_condition(conditions, ReleaseState::from(active), False, text, now);
         // A failed analysis has set `Ready` already, and its reason and message must stay.
         if !has_failed {
-            put_condition(&mut status.conditions, ReleaseState::from(ready), False, "", now);
+            put_condition(conditions, ReleaseState::from(ready), False, "", now);
         }
 
         if let Some(last) = status.activations.last_mut() {
@@ -265,13 +261,8 @@ impl Pipeline<'_> {
         let now = self.history.now;
         status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
         if status.activations.is_empty() {
-            put_condition(
-                &mut status.conditions,
-                ReleaseState::from(ActiveReason::NotActivated),
-                Unknown,
-                "",
-                now,
-            );
+            let not_activated = ReleaseState::from(ActiveReason::NotActivated);
+            put_condition(&mut status.conditions, not_activated, Unknown, "", now);
         }
 
         // Analysis was switched off before it began.

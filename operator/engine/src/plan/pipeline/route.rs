@@ -11,7 +11,7 @@ use belay_api::{
 };
 
 use super::{Pipeline, by_age};
-use crate::history::{activations, condition, name};
+use crate::history::{activations, condition, name, true_condition};
 
 /// The Releases that a Rollback goes from and to.
 pub(super) struct Route<'a> {
@@ -100,8 +100,7 @@ impl<'a> Pipeline<'a> {
         let has_no_analysis = healthy.reason == HealthyReason::AnalysisMissing.as_str();
         let is_healthy =
             healthy.status == "True" || (has_no_analysis && !self.is_deploying(release));
-        let needs_rollback = condition(release, "RollbackRequired")
-            .is_some_and(|required| required.status == "True");
+        let needs_rollback = true_condition(release, "RollbackRequired").is_some();
         is_healthy && !needs_rollback
     }
 }

@@ -11,11 +11,7 @@ use belay_api::{
 
 use crate::{
     history::{announced_reason, last_activation, tag},
-    plan::{
-        ApplyReason, Step,
-        common::objects::{put_condition, update_release},
-        target_view::Target,
-    },
+    plan::{ApplyReason, Step, common::objects::update_condition, target_view::Target},
 };
 
 /// Why Belay must not write a Release's images.
@@ -82,7 +78,5 @@ pub(super) fn announce(
         (None, Some(_)) => (ActiveReason::Superseded, ConditionStatus::False),
         (None, None) => (ActiveReason::NotActivated, ConditionStatus::Unknown),
     };
-    update_release(release, |new| {
-        put_condition(&mut new.conditions, ReleaseState::from(state), status, "", target.now);
-    })
+    update_condition(release, ReleaseState::from(state), status, "", target.now)
 }

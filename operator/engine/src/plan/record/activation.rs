@@ -25,15 +25,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use crate::{
     history::{
         Began, Cause, activations, announced_reason, attempts, causes_annotation,
-        causes_by_ordinal, condition, end_time, forget_runs, from_release_name, has_failed,
-        last_activation, must_roll_back, name, next_ordinal, open_activation, tag, to_release_name,
+        causes_by_ordinal, end_time, forget_runs, from_release_name, has_failed, last_activation,
+        must_roll_back, name, next_ordinal, open_activation, tag, to_release_name, true_condition,
     },
     image::ImageRef,
     plan::{
         Step,
-        common::objects::{
-            ReleaseHealth, annotate_release, put_condition, put_health, update_release,
-        },
+        common::objects::{annotate_release, put_condition, put_health, update_release},
         deploy,
         findings::Findings,
         target_view::Target,
@@ -153,13 +151,7 @@ fn end_run(
     let state = ReleaseState::from(active_reason);
     put_condition(&mut status.conditions, state, False, "", target.now);
     if !was_judged {
-        let health = ReleaseHealth {
-            healthy: Unknown,
-            healthy_reason: HealthyReason::Superseded,
-            ready_reason,
-            message: "",
-        };
-        put_health(status, &health, target.now);
+        put_health(status, HealthyReason::Superseded, ready_reason, "", target.now);
     }
 }
 
@@ -184,13 +176,7 @@ fn begin_run(
 
     let message = cause.group.as_deref().map(updated_with).unwrap_or_default();
     put_condition(&mut status.conditions, ReleaseState::from(*reason), True, &message, now);
-    let health = ReleaseHealth {
-        healthy: Unknown,
-        healthy_reason: HealthyReason::Rolling,
-        ready_reason: ReleaseReadyReason::Rolling,
-        message: "",
-    };
-    put_health(status, &health, now);
+    put_health(status, HealthyReason::Rolling, ReleaseReadyReason::Rolling, "", now);
     let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
     put_condition(&mut status.conditions, required, Unknown, "", now);
     findings.add_event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
@@ -214,7 +200,7 @@ impl Start {
 fn explain_start(target: &Target<'_>, release: &Release) -> Start {
     // A failed rollout that has recovered is activated again only to get a new verdict, so it keeps
     // its cause. It loses the group, or the other members would take it for a new update.
-    if let Some(active) = condition(release, "Active").filter(|active| active.status == "True")
+    if let Some(active) = true_condition(release, "Active")
         && let Some(last) = last_activation(release).filter(|last| target.is_of_this_workload(last))
         && let (Ok(reason), Some(initiator)) = (active.reason.parse(), &last.initiator)
     {

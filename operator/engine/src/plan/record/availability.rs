@@ -17,7 +17,7 @@ use crate::{
     judge::{RolloutState, health, pods},
     plan::{
         PodHealth, Rollout, Step,
-        common::objects::{put_condition, update_release},
+        common::objects::update_condition,
         findings::Findings,
         healthy_template::{is_undone, with_change},
         target_view::Target,
@@ -80,15 +80,13 @@ pub(super) fn record(
             } else {
                 with_change(target, cause)
             };
-            update_release(active, |status| {
-                let reason = AvailableReason::MinimumReplicasUnavailable;
-                put_condition(&mut status.conditions, reason, False, &message, target.now);
-            })
+            let reason = AvailableReason::MinimumReplicasUnavailable;
+            update_condition(active, reason, False, &message, target.now)
         }
-        PodHealth::Serving if was_lost => update_release(active, |status| {
+        PodHealth::Serving if was_lost => {
             let reason = AvailableReason::MinimumReplicasAvailable;
-            put_condition(&mut status.conditions, reason, True, "", target.now);
-        }),
+            update_condition(active, reason, True, "", target.now)
+        }
         _ => None,
     };
 

@@ -20,7 +20,7 @@ use crate::{
     migration::MigrationOutcome,
     plan::{
         Step,
-        common::objects::{put_condition, update_release, write_block},
+        common::objects::{update_condition, write_block},
         findings::Findings,
         target_view::Target,
     },
@@ -141,13 +141,5 @@ fn copy_into_condition(
         _ => String::new(),
     };
 
-    update_release(release, |status| {
-        put_condition(
-            &mut status.conditions,
-            state,
-            ConditionStatus::from(is_in_force),
-            &message,
-            target.now,
-        );
-    })
+    update_condition(release, state, ConditionStatus::from(is_in_force), &message, target.now)
 }

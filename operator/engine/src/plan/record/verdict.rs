@@ -4,7 +4,7 @@ use belay_api::{
     Release,
     conditions::{
         AVAILABLE, CONTAINERS_STARTED,
-        ConditionStatus::{False, True, Unknown},
+        ConditionStatus::{False, True},
         ReleaseState,
     },
     gates::{Verdict, WaitReason},
@@ -21,19 +21,13 @@ use crate::{
     judge::{RolloutFailure, RolloutLimits, RolloutState, judge, pods::old_pods_remain},
     plan::{
         Rollout, Step,
-        common::objects::{ReleaseHealth, put_condition, put_health, update_release},
+        common::objects::{put_condition, put_health, update_release},
         findings::{Findings, Progress},
         healthy_template, pause,
         target_view::Target,
     },
     stored::WORKLOAD_PAUSED,
 };
-
-/// Why a rollout is not complete yet, as the condition `Progressing` shows it.
-struct RollingStatus {
-    reason: ProgressingReason,
-    message: String,
-}
 
 /// Returns the state of the active Release, and the write that stores it if it has changed.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
@@ -103,15 +97,10 @@ fn report_state(
 ) -> String {
     match state {
         RolloutState::Rolling { trouble, deadline } => {
-            let RollingStatus { reason, message } = match trouble {
-                Some(trouble) => RollingStatus {
-                    reason: trouble.kind.progressing_reason(),
-                    message: trouble.message.clone(),
-                },
-                None => stored_trouble(target, active).unwrap_or(RollingStatus {
-                    reason: ProgressingReason::Rolling,
-                    message: String::new(),
-                }),
+            let (reason, message) = match trouble {
+                Some(trouble) => (trouble.kind.progressing_reason(), trouble.message.clone()),
+                None => stored_trouble(target, active)
+                    .unwrap_or((ProgressingReason::Rolling, String::new())),
             };
             findings.show_progress(Progress::Rollout(reason), &message);
             if deadline.is_some() {
@@ -148,7 +137,7 @@ fn report_state(
 
 /// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they
 /// are after the operator restarts.
-fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<RollingStatus> {
+fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingReason, String)> {
     let message = &condition(active, "Healthy")?.message;
     if target.observed.pods.value().is_some()
         || reason(active, "Healthy") != Some(HealthyReason::Rolling)
@@ -164,24 +153,24 @@ fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<RollingStatus
         matches!(reason, ProgressingReason::ImagePullFailed | ProgressingReason::Unschedulable)
     });
     let reason = stored.unwrap_or(ProgressingReason::Rolling);
-    Some(RollingStatus { reason, message: message.clone() })
+    Some((reason, message.clone()))
 }
 
 /// Stores a rollout's state in the Release's conditions, and its verdict once it has one.
 fn put_state(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: Timestamp) {
-    let (healthy, healthy_reason, ready_reason) = match state {
+    let (healthy_reason, ready_reason) = match state {
         RolloutState::Rolling { .. } | RolloutState::Paused => {
-            (Unknown, HealthyReason::Rolling, ReleaseReadyReason::Rolling)
+            (HealthyReason::Rolling, ReleaseReadyReason::Rolling)
         }
         RolloutState::ScaledToZero => {
-            (Unknown, HealthyReason::ScaledToZero, ReleaseReadyReason::ScaledToZero)
+            (HealthyReason::ScaledToZero, ReleaseReadyReason::ScaledToZero)
         }
-        RolloutState::Baking { .. } => (Unknown, HealthyReason::Baking, ReleaseReadyReason::Baking),
-        RolloutState::Healthy => (True, HealthyReason::Baked, ReleaseReadyReason::Healthy),
-        RolloutState::Failed(failure) => (False, failure.reason, ReleaseReadyReason::Failed),
+        RolloutState::Baking { .. } => (HealthyReason::Baking, ReleaseReadyReason::Baking),
+        RolloutState::Healthy => (HealthyReason::Baked, ReleaseReadyReason::Healthy),
+        RolloutState::Failed(failure) => (failure.reason, ReleaseReadyReason::Failed),
     };
 
-    put_health(status, &ReleaseHealth { healthy, healthy_reason, ready_reason, message }, now);
+    put_health(status, healthy_reason, ready_reason, message, now);
     let conditions = &mut status.conditions;
     // These two conditions are set only with or after a verdict, so any that exist now are left
     // over from an earlier activation.
