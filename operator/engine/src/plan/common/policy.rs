@@ -15,9 +15,9 @@ use belay_api::{
     limits,
     policy::{PolicyStatus, Trigger},
     reasons::{AutomatedReason, PolicyProblem, RollbackBlockedReason},
-    rollback::{DEFAULT_TIMEOUT, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
+    rollback::DEFAULT_TIMEOUT,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::{analysis::Deployer, objects::put_whole_condition};
 use crate::{
@@ -53,12 +53,6 @@ pub(crate) enum Readiness {
 }
 
 pub(crate) const NO_DESTINATION: &str = "no earlier Release was healthy";
-
-/// The activation that meets a policy's trigger.
-struct TriggeredActivation<'a> {
-    release: &'a Release,
-    ordinal: i64,
-}
 
 /// A policy's conditions `Automated` and `RollbackBlocked`.
 struct PolicyConditions {
@@ -128,7 +122,7 @@ impl<'a> History<'a> {
         conditions: &mut PolicyConditions,
     ) -> Option<Step> {
         let trigger = &policy.spec.trigger;
-        let triggered = self.triggered_activation(trigger);
+        let triggered = self.triggered_release(trigger);
 
         if let Readiness::Unable(why) = readiness {
             conditions.cannot_roll_back(why, triggered.is_some());
@@ -141,7 +135,7 @@ impl<'a> History<'a> {
             return None;
         }
 
-        let Some(TriggeredActivation { release: active, ordinal }) = triggered else {
+        let Some(active) = triggered else {
             if let Readiness::Unreachable(why) = readiness {
                 // The policy stays automated, and only its message warns of the server.
                 conditions.automated = self.policy_condition(AutomatedReason::SetByUser, True, why);
@@ -157,7 +151,7 @@ impl<'a> History<'a> {
             conditions.blocked = self.no_destination_condition(active, &why);
             return None;
         }
-        Some(self.fire(policy, active, ordinal))
+        Some(self.fire(policy, active, open_activation(active)?.ordinal))
     }
 
     fn policy_condition(
@@ -237,9 +231,9 @@ impl<'a> History<'a> {
         }
     }
 
-    /// The open activation of the active Release, if it meets the trigger. `None` if a Rollback is
+    /// The active Release, if its open activation meets the trigger. `None` if a Rollback is
     /// pending, or has already tried to leave this activation.
-    fn triggered_activation(&self, trigger: &Trigger) -> Option<TriggeredActivation<'a>> {
+    fn triggered_release(&self, trigger: &Trigger) -> Option<&'a Release> {
         let active = self.active?;
         let run = open_activation(active)?;
         if meets(active, trigger) != Some(true) {
@@ -257,7 +251,7 @@ impl<'a> History<'a> {
         {
             return None;
         }
-        Some(TriggeredActivation { release: active, ordinal: run.ordinal })
+        Some(active)
     }
 
     /// Creates the policy's Rollback from the activation `ordinal` of the active Release.
@@ -278,31 +272,14 @@ impl<'a> History<'a> {
         let template = policy.spec.rollback_template.clone().unwrap_or_default();
         let metadata = template.metadata.unwrap_or_default();
         let spec = template.spec.unwrap_or_default();
-        Rollback {
-            metadata: ObjectMeta {
-                namespace: Some(self.namespace.to_owned()),
-                labels: Some(metadata.labels),
-                annotations: Some(metadata.annotations),
-                ..ObjectMeta::default()
-            },
-            spec: RollbackSpec {
-                to_release_ref: ToReleaseRef {
-                    target: self.target.to_string(),
-                    // Without a name, Belay chooses the destination when the Rollback starts.
-                    name: String::new(),
-                },
-                reason: String::new(),
-                initiated_by: Initiator {
-                    principal: principal(policy),
-                    type_: InitiatorType::System,
-                },
-                driver: spec.driver.unwrap_or_default(),
-                deployment_options: spec.deployment_options,
-                force: false,
-                timeout: spec.timeout.unwrap_or(DEFAULT_TIMEOUT),
-            },
-            status: None,
-        }
+
+        let mut rollback = self.unnamed_rollback(principal(policy));
+        rollback.metadata.labels = Some(metadata.labels);
+        rollback.metadata.annotations = Some(metadata.annotations);
+        rollback.spec.driver = spec.driver.unwrap_or_default();
+        rollback.spec.deployment_options = spec.deployment_options;
+        rollback.spec.timeout = spec.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        rollback
     }
 }
 

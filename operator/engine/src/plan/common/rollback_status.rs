@@ -31,43 +31,32 @@ const MAX_JITTER_PERCENT: u64 = 25;
 
 /// How a Rollback ended.
 pub(crate) struct RollbackEnd {
-    in_progress: InProgressReason,
     succeeded: SucceededReason,
     rejection: Option<Rejection>,
     message: String,
 }
 
 impl RollbackEnd {
+    fn new(succeeded: SucceededReason, message: impl Into<String>) -> Self {
+        Self { succeeded, rejection: None, message: message.into() }
+    }
+
     pub(crate) fn failed(message: impl Into<String>) -> Self {
-        Self {
-            in_progress: InProgressReason::Failed,
-            succeeded: SucceededReason::DeploymentFailed,
-            rejection: None,
-            message: message.into(),
-        }
+        Self::new(SucceededReason::DeploymentFailed, message)
     }
 
     pub(crate) fn rejected(rejection: Rejection) -> Self {
-        Self {
-            in_progress: InProgressReason::Failed,
-            succeeded: SucceededReason::Rejected,
-            rejection: Some(rejection),
-            message: belay_api::NamedValue::describe(rejection).to_owned(),
-        }
+        let message = belay_api::NamedValue::describe(rejection);
+        Self { rejection: Some(rejection), ..Self::new(SucceededReason::Rejected, message) }
     }
 
     pub(crate) fn superseded(message: impl Into<String>) -> Self {
-        Self {
-            in_progress: InProgressReason::Superseded,
-            succeeded: SucceededReason::DeploymentSuperseded,
-            rejection: None,
-            message: message.into(),
-        }
+        Self::new(SucceededReason::DeploymentSuperseded, message)
     }
 
     pub(crate) fn timed_out(rollback: &Rollback) -> Self {
         let message = format!("it did not end within {}", rollback.spec.timeout);
-        Self { succeeded: SucceededReason::DeadlineExceeded, ..Self::failed(message) }
+        Self::new(SucceededReason::DeadlineExceeded, message)
     }
 
     /// Appends a detail to the message.
@@ -87,12 +76,7 @@ impl RollbackEnd {
     }
 
     pub(crate) fn succeeded(message: String) -> Self {
-        Self {
-            in_progress: InProgressReason::Completed,
-            succeeded: SucceededReason::DeploymentSucceeded,
-            rejection: None,
-            message,
-        }
+        Self::new(SucceededReason::DeploymentSucceeded, message)
     }
 
     fn is_success(&self) -> bool {
@@ -115,7 +99,11 @@ impl RollbackEnd {
             status.deployment_id = Some(format!("noop-{namespace}-{}", rollback_name(rollback)));
         }
 
-        let in_progress = RollbackState::from(self.in_progress);
+        let in_progress = RollbackState::from(match self.succeeded {
+            SucceededReason::DeploymentSucceeded => InProgressReason::Completed,
+            SucceededReason::DeploymentSuperseded => InProgressReason::Superseded,
+            _ => InProgressReason::Failed,
+        });
         put_condition(&mut status.conditions, in_progress, ConditionStatus::False, "", now);
         let succeeded = RollbackState::from(self.succeeded);
         let is_success = ConditionStatus::from(self.is_success());
@@ -139,25 +127,26 @@ pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Ste
 impl History<'_> {
     /// The automatic Rollback from the activation `ordinal` of a Release.
     pub(crate) fn new_rollback(&self, from: &Release, ordinal: i64, reason: &str) -> Rollback {
+        let mut rollback = self.unnamed_rollback(self.settings.field_manager.clone());
+        rollback.metadata.name = Some(self.system_rollback_name(from, ordinal));
+        rollback.spec.reason = limits::clip(reason, limits::ROLLBACK_REASON);
+        rollback
+    }
+
+    /// An automatic Rollback by `principal`, without its name and reason.
+    pub(super) fn unnamed_rollback(&self, principal: String) -> Rollback {
         // The Release to go to has no name, so Belay chooses it when the Rollback starts.
         let spec = RollbackSpec {
             to_release_ref: ToReleaseRef { target: self.target.to_string(), name: String::new() },
-            reason: limits::clip(reason, limits::ROLLBACK_REASON),
-            initiated_by: Initiator {
-                principal: self.settings.field_manager.clone(),
-                type_: InitiatorType::System,
-            },
+            reason: String::new(),
+            initiated_by: Initiator { principal, type_: InitiatorType::System },
             driver: Driver::Native,
             deployment_options: BTreeMap::new(),
             force: false,
             timeout: DEFAULT_TIMEOUT,
         };
-        let metadata = ObjectMeta {
-            name: Some(self.system_rollback_name(from, ordinal)),
-            namespace: Some(self.namespace.to_owned()),
-            ..ObjectMeta::default()
-        };
-        Rollback { metadata, spec, status: None }
+        let namespace = Some(self.namespace.to_owned());
+        Rollback { metadata: ObjectMeta { namespace, ..ObjectMeta::default() }, spec, status: None }
     }
 
     /// Stores from which Release to which a Rollback goes, and when it has started.

@@ -11,7 +11,7 @@ use belay_api::{
     conditions::find,
     reasons::{HealthyReason, SucceededReason},
     release::Progress,
-    rollback::{Driver, RollbackStatus},
+    rollback::Driver,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -39,23 +39,6 @@ use crate::{
     stored::POLICY_WAITS,
     time,
 };
-
-/// A Rollback that has tried to write the image, and has ended since.
-struct EndedRollback<'a> {
-    rollback: &'a Rollback,
-    status: &'a RollbackStatus,
-    ended: Timestamp,
-}
-
-impl<'a> EndedRollback<'a> {
-    fn from_rollback(rollback: &'a Rollback) -> Option<Self> {
-        let status = rollback.status.as_ref()?;
-        if !status.is_terminal() || status.attempt_count.is_none() {
-            return None;
-        }
-        Some(Self { rollback, status, ended: status.completion_time.as_ref()?.0 })
-    }
-}
 
 /// Rolls a failed update back once, or leaves it in place and stalls.
 pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
@@ -206,10 +189,10 @@ pub(super) fn report_failed_rollback(
 /// The last attempted Rollback, if it failed and the target has not moved since.
 pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
     let rollbacks = target.history.rollbacks.iter().copied();
-    let EndedRollback { rollback: last, status, ended } =
-        rollbacks.filter_map(EndedRollback::from_rollback).max_by_key(|rollback| rollback.ended)?;
+    let ends = rollbacks.filter_map(|rollback| Some((rollback, end_after_attempt(rollback)?)));
+    let (last, ended) = ends.max_by_key(|(_, ended)| *ended)?;
     let has_failed = matches!(
-        find(&status.conditions, "Succeeded")?.reason.parse(),
+        find(&last.status.as_ref()?.conditions, "Succeeded")?.reason.parse(),
         Ok(SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded)
     );
 
@@ -224,6 +207,15 @@ pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Opt
     // A Rollback that has timed out may still reach its destination, and the stall then ends.
     let has_arrived = rollout.state == Some(RolloutState::Healthy) && target.active.map(name) == to;
     (has_failed && !has_moved && !has_arrived).then_some(last)
+}
+
+/// When a Rollback ended, if it had tried to write the image.
+fn end_after_attempt(rollback: &Rollback) -> Option<Timestamp> {
+    let status = rollback.status.as_ref()?;
+    if !status.is_terminal() || status.attempt_count.is_none() {
+        return None;
+    }
+    Some(status.completion_time.as_ref()?.0)
 }
 
 fn message_of(rollback: &Rollback) -> &str {

@@ -22,7 +22,8 @@ use crate::{
         ResolvedRollback,
     },
     history::{
-        condition, has_started, is_same, is_system, name, named_destination, rollback_name, tag,
+        condition, has_started, is_same, is_system, name, named_destination, rollback_name,
+        succeeded_time, tag,
     },
     plan::{
         Lookup, Precondition, RecordKind, Step,
@@ -297,7 +298,7 @@ impl Pipeline<'_> {
             // Of two deployments, the one that ended last is what runs.
             DeployState::Succeeded => match newer {
                 Some(newer)
-                    if answer.finished.is_some() && answer.finished <= self.deployed_at(newer) =>
+                    if answer.finished.is_some_and(|end| end <= self.deployed_at(newer)) =>
                 {
                     Err(RollbackEnd::superseded(describe_takeover(newer)))
                 }
@@ -333,11 +334,9 @@ impl Pipeline<'_> {
     }
 
     /// When the deployment of the active Release ended, or else when Belay saw it become active.
-    fn deployed_at(&self, active: &Release) -> Option<Timestamp> {
-        let progress = active.status.as_ref()?.progress.as_ref();
-        let ended = progress.and_then(|progress| progress.succeeded_time.as_ref());
-        let noticed = condition(active, "Active").map(|condition| &condition.last_transition_time);
-        Some(ended.or(noticed).map_or(self.history.now, |time| time.0))
+    fn deployed_at(&self, active: &Release) -> Timestamp {
+        let noticed = condition(active, "Active").map(|condition| condition.last_transition_time.0);
+        succeeded_time(active).or(noticed).unwrap_or(self.history.now)
     }
 }
 
