@@ -107,12 +107,8 @@ impl Approved {
 /// The number of the last attempt at the Release's migration, if that attempt has failed.
 fn failed_migration(release: &Release, prefix: &AnnotationPrefix) -> Option<u32> {
     let record = MigrationRecord::from_release(release, prefix)?.ok()?;
-    match record.outcome {
-        MigrationOutcome::Failed(_) => Some(record.attempt),
-        MigrationOutcome::Postponed | MigrationOutcome::Running | MigrationOutcome::Succeeded => {
-            None
-        }
-    }
+    let has_failed = matches!(record.outcome, MigrationOutcome::Failed(_));
+    has_failed.then_some(record.attempt)
 }
 
 /// A Release's distinct images and those of its migration, each with its digest if that is known.

@@ -152,7 +152,7 @@ impl ContainerFacts {
 }
 
 impl Exit {
-    pub(super) fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match &self.reason {
             Some(reason) => format!("exit code {} ({reason})", self.code),
             None => format!("exit code {}", self.code),

@@ -79,9 +79,8 @@ fn describe_error(pod: &PodFacts, container: &ContainerFacts) -> Option<String> 
         return None;
     }
 
-    let reason = exit.reason.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
     let message = exit.message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-    Some(format!("{} ended with exit code {}{reason}{message}", container.name, exit.code))
+    Some(format!("{} ended with {}{message}", container.name, exit.describe()))
 }
 
 /// An ordinary container that still runs although the migration's own containers have ended.

@@ -78,13 +78,8 @@ impl RunningVersion {
             let tag = running.release_tag.or(running.image_tag);
             let rank = Rank::from_undated_tag(tag.unwrap_or_default(), pattern);
             let form = TagForm::for_image_tags(settings);
-            return Self {
-                tag: tag.map(Into::into),
-                rank,
-                is_marked_prerelease: false,
-                form,
-                shape: None,
-            };
+            let tag = tag.map(Into::into);
+            return Self { tag, rank, is_marked_prerelease: false, form, shape: None };
         }
 
         if settings.repo.is_registry() {

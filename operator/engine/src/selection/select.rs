@@ -290,6 +290,7 @@ fn add_candidates(
 ) {
     let mut unclear = Vec::new();
     let mut no_images = Vec::new();
+    let mut obstacle = None;
     for (release, refusal) in ranked.iter().zip(refusals) {
         let concern = concern_of(refusal.as_ref());
         let candidate = to_candidate(release, refusal);
@@ -305,19 +306,13 @@ fn add_candidates(
             // While there is an update to deploy, the skipped releases need no attention.
             _ if selection.choice.is_some() => {}
             _ if fits_no_release && release.mismatch == Some(Mismatch::Product) => {
-                selection
-                    .obstacle
-                    .get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
+                obstacle.get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
             }
             Some(Concern::Incomparable) => {
-                selection
-                    .obstacle
-                    .get_or_insert_with(|| Obstacle::Incomparable(candidate.clone().into()));
+                obstacle.get_or_insert_with(|| Obstacle::Incomparable(candidate.clone().into()));
             }
             Some(Concern::NoNextTag) => {
-                selection
-                    .obstacle
-                    .get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
+                obstacle.get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
             }
             Some(Concern::MayBeNewer) => unclear.push(why_skipped(&candidate)),
             Some(Concern::Similar) | None => {}
@@ -325,6 +320,7 @@ fn add_candidates(
         selection.candidates.push(candidate);
     }
 
+    selection.obstacle = obstacle;
     selection.unclear_note = join_as_note(&unclear);
     selection.no_images_note = join_as_note(&no_images);
 }

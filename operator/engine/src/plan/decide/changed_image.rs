@@ -202,7 +202,7 @@ fn record_revert(
     } else {
         let message = describe_revert(target, manager);
         findings.add_event(EventReason::ImageReverted, &message);
-        findings.record_revert(manager, target.live_image());
+        findings.record_revert(manager, target.live_image(), target.now);
         findings.show_progress(Progress::ImageReverted, message);
         findings.wake_soon(target.now);
     }

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use super::{Decision, Rule, select};
+use super::{Decision, Rule, decide_to_write, select};
 use crate::{
     deploy::{DeployRequest, Refusal, TIME_TO_ANSWER},
     plan::{
@@ -26,7 +26,7 @@ pub(super) fn answer<'a>(
         // The source may answer in time. If it has answered, the stall says what is wrong.
         let has_answered = target.observed.source.value().is_some();
         if let Some(stall) = target.stored_conditions.stall.filter(|_| has_answered) {
-            return Break(refuse(target, request, Refusal::other(stall.message)));
+            return decide_to_write(deploy::refuse(target, request, Refusal::other(stall.message)));
         }
         findings.is_due_or_wake(select::end_of_patience(request), target.now);
         return Break(Decision::Stay);
@@ -37,12 +37,8 @@ pub(super) fn answer<'a>(
             select::report(&selection, findings);
             Break(Decision::Accept(Box::new(choice)))
         }
-        Err(refusal) => Break(refuse(target, request, refusal)),
+        Err(refusal) => decide_to_write(deploy::refuse(target, request, refusal)),
     }
-}
-
-fn refuse<'a>(target: &Target<'_>, request: &DeployRequest, refusal: Refusal) -> Decision<'a> {
-    Decision::Write(deploy::refuse(target, request, refusal))
 }
 
 fn check(

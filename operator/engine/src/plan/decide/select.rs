@@ -329,12 +329,8 @@ fn has_all_images(target: &Target<'_>, tag: &str) -> bool {
 
 /// Hands the candidates to the status, and schedules a reconcile for when a gate opens.
 pub(super) fn report(selection: &Selection, findings: &mut Findings) {
-    if let Some(opens) = selection.window_opens {
-        findings.wake(opens);
-    }
-    if let Some((_, until)) = selection.next_opening {
-        findings.wake(until);
-    }
+    findings.wake_if_set(selection.window_opens);
+    findings.wake_if_set(selection.next_opening.map(|(_, until)| until));
     findings.set_selection(selection.clone());
 }
 

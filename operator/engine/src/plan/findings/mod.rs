@@ -16,9 +16,10 @@ use belay_api::{
     NamedValue as _, Release,
     gates::WaitReason,
     limits,
-    target::{EventReason, Gate, Note, ProgressingReason},
+    target::{EventReason, Gate, Note, ProgressingReason, Revert},
 };
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub(super) use self::{
     progress::Progress,
@@ -67,13 +68,6 @@ impl WantedImage {
     }
 }
 
-/// Another field manager has reverted Belay's image.
-pub(super) struct ImageRevert {
-    pub(super) manager: String,
-    /// The image that the manager wrote.
-    pub(super) image: String,
-}
-
 /// The findings that the status shows. Only `report` reads them.
 #[derive(Default)]
 pub(super) struct Conclusions {
@@ -92,7 +86,7 @@ pub(super) struct Conclusions {
     pub(super) failed_read: Option<String>,
     pub(super) selection: Selection,
     pub(super) wanted: Option<WantedImage>,
-    pub(super) revert: Option<ImageRevert>,
+    pub(super) revert: Option<Revert>,
     /// Whether a stage has asked for the workload's pods to be watched.
     pub(super) needs_pods: bool,
     /// See [`Findings::keep_pause_status`].
@@ -269,9 +263,10 @@ impl Findings {
     }
 
     /// Adds to the status's `reverts` that `manager` has replaced Belay's image with `image`.
-    pub(crate) fn record_revert(&mut self, manager: &str, image: &str) {
-        self.conclusions.revert =
-            Some(ImageRevert { manager: manager.to_owned(), image: image.to_owned() });
+    pub(crate) fn record_revert(&mut self, manager: &str, image: &str, now: Timestamp) {
+        let manager = limits::clip(manager, limits::FIELD_MANAGER);
+        let value = limits::clip(image, limits::IMAGE);
+        self.conclusions.revert = Some(Revert { manager, value, time: Time(now) });
     }
 
     /// Asks for a write that this plan does not depend on. The controller makes it only if it

@@ -121,7 +121,7 @@ pub(crate) fn describe_unready_member(target: &Target<'_>, tag: &str) -> Option<
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
 
-    let runner_name = migration::choose_runner(target, tag).map(|runner| runner.member);
+    let runner_name = migration::choose_runner(target, tag);
     if let Some(peer) = behind.find(|peer| runner_name == Some(peer.name)) {
         return Some(describe(peer, "runs the migration first"));
     }

@@ -11,13 +11,6 @@ use crate::{
     plan::target_view::{Member, Target},
 };
 
-/// The member that must run a migration.
-pub(super) struct MigrationRunner<'t> {
-    pub(super) member: &'t str,
-    /// The value of the annotation `before`.
-    template: &'t str,
-}
-
 /// The template of the migration, if the target or any member has `before`.
 fn template<'t>(target: &'t Target<'_>) -> Option<&'t str> {
     target.group.migration_template.as_deref().or(target.settings.before.as_deref())
@@ -56,17 +49,16 @@ pub(crate) fn is_schema_ready(target: &Target<'_>, tag: &str) -> bool {
 
 /// The template of the migration, if this target must run it for `tag`.
 pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
-    let MigrationRunner { member, template } = choose_runner(target, tag)?;
-    (member == target.settings.target.as_str()).then_some(template)
+    let is_runner = choose_runner(target, tag)? == target.settings.target.as_str();
+    if is_runner { template(target) } else { None }
 }
 
 /// Chooses who must run the migration for `tag`. Of the members that have yet to move, it prefers
 /// one that is not a CronJob, and then one with the annotation `before`. The name breaks a tie.
 ///
 /// A CronJob is the last member to be updated, so it is the last choice for what must come first.
-pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<MigrationRunner<'t>> {
-    let template = template(target)?;
-    if successful_migration(target, tag).is_some() {
+pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
+    if is_schema_ready(target, tag) {
         return None;
     }
 
@@ -78,5 +70,5 @@ pub(super) fn choose_runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<Mig
     let (first, _) = members.min_by_key(|(settings, is_cron_job)| {
         (*is_cron_job, settings.before.is_none(), settings.target.as_str())
     })?;
-    Some(MigrationRunner { member: first.target.as_str(), template })
+    Some(first.target.as_str())
 }

@@ -38,10 +38,8 @@ fn report_mismatch(target: &Target<'_>, message: &str, findings: &mut Findings) 
     let due = time::after_signed(target.noted_since(Note::GroupDiffers), MISMATCH_GRACE);
     // A stall that is stored already stays, whenever the note began.
     let is_stalled = target.stored_conditions.stalled_by(&[Stall::GroupMismatch]).is_some();
-    if target.now >= due || is_stalled {
+    if is_stalled || findings.is_due_or_wake(due, target.now) {
         findings.stall(Stall::GroupMismatch, message);
-    } else {
-        findings.wake(due);
     }
 }
 

@@ -158,15 +158,11 @@ fn copy_status(peer: &Member<'_>, findings: &mut Findings) {
 /// Whether a failed migration still needs attention. It no longer does once another version runs,
 /// or after a hold, an `allow`, or the removal of the annotation `before`.
 fn needs_attention(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bool {
-    let active = match migration.member {
-        Some(peer) => peer.active,
-        None => target.active,
-    };
+    let release = migration.release;
+    let active = migration.member.map_or(target.active, |peer| peer.active);
     let is_allowed = match migration.member {
-        Some(peer) => peer.may_retry(tag(migration.release)),
-        None => {
-            target.unused_allow().is_some_and(|allowed| target.has_tag(migration.release, allowed))
-        }
+        Some(peer) => peer.may_retry(tag(release)),
+        None => target.unused_allow().is_some_and(|allowed| target.has_tag(release, allowed)),
     };
 
     let activation = active.and_then(open_activation);

@@ -20,9 +20,9 @@ use super::{
     fresh_read, is_stored_as_wanted, request, stored_unpaused_cause, will_pause,
 };
 use crate::{
-    observed::{Fact, Scaler, ScalerFacts},
+    observed::{Fact, Scaler},
     plan::{
-        Intent, Lookup, PlannedEvent, Precondition, StageOutcome,
+        Intent, Lookup, Precondition, StageOutcome,
         findings::{Findings, Progress},
         target_view::Target,
     },
@@ -34,17 +34,11 @@ enum PauseState {
     /// The pause is in effect, or somebody else's pause protects the rollout.
     Confirmed,
     /// Belay must write or renew its claim. `since` is the start that the claim will state.
-    MustClaim { precondition: Precondition, since: Timestamp, event: Option<PlannedEvent> },
+    MustClaim { precondition: Precondition, since: Timestamp },
     /// Belay waits for the pause, at most until the time `until`.
     Pending { until: Timestamp, message: String },
     /// The pause has failed or timed out, for this reason.
     Impossible(String),
-}
-
-impl PauseState {
-    fn must_claim(facts: &ScalerFacts, since: Timestamp, event: PlannedEvent) -> Self {
-        Self::MustClaim { precondition: claimable::precondition(facts), since, event: Some(event) }
-    }
 }
 
 /// Takes the next step towards a confirmed pause. Returns `None` if the apply may go ahead: it
@@ -79,10 +73,7 @@ pub(crate) fn claim_before_apply(
 
     match pause_state(target, request, read, intent, findings) {
         PauseState::Confirmed => None,
-        PauseState::MustClaim { precondition, since, event } => {
-            if let Some(event) = event {
-                findings.add_planned_event(event);
-            }
+        PauseState::MustClaim { precondition, since } => {
             // A Rollback keeps the claim of the rollout that failed.
             let release = match claim {
                 Some(claim) if is_rollback(intent) => &claim.release,
@@ -166,9 +157,8 @@ fn pause_state(
         !has_other_mode && (is_rollback(intent) || claim.release == intent.release)
     });
     let Some(claim) = usable_claim else {
-        let event =
-            PlannedEvent::new(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
-        return PauseState::must_claim(facts, now, event);
+        findings.add_event(EventReason::Pausing, format!("pausing the ScaledObject {name}"));
+        return PauseState::MustClaim { precondition: claimable::precondition(facts), since: now };
     };
 
     // Somebody has removed the pause, although its claim is still there.
@@ -178,14 +168,12 @@ fn pause_state(
             return PauseState::Impossible(cause);
         }
         let message = format!("somebody removed the pause of the ScaledObject {name}");
+        findings.add_event(EventReason::PauseLost, message);
+
         // Keeping the claim's start keeps its timeout, so that repeated removals cannot prolong the
         // wait. After the timeout, only a required pause gets here, and its wait starts anew.
         let since = if now < until { claim.since } else { now };
-        return PauseState::must_claim(
-            facts,
-            since,
-            PlannedEvent::new(EventReason::PauseLost, message),
-        );
+        return PauseState::MustClaim { precondition: claimable::precondition(facts), since };
     }
 
     // `claim` may come from the watch. A renewal goes by the claim in the fresh read, which also
@@ -194,7 +182,7 @@ fn pause_state(
         && claim::is_ours(target, current)
         && let Some(precondition) = claim::check_renewal(target, current, findings)
     {
-        return PauseState::MustClaim { precondition, since: claim.since, event: None };
+        return PauseState::MustClaim { precondition, since: claim.since };
     }
 
     let replicas = target.workload.rollout.desired_replicas;

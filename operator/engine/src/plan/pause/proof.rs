@@ -25,8 +25,6 @@ const DISABLED_POLICY: &str = "Disabled";
 /// What is still missing before a pause counts as confirmed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unconfirmed {
-    #[error("the pause annotation is missing")]
-    NoAnnotation,
     #[error("KEDA has not created an HPA for it")]
     NoHpa,
     #[error("KEDA has not disabled scale-in of its HPA")]
@@ -75,7 +73,7 @@ impl ScalerFacts {
     }
 
     /// Checks that the pause, which Belay wrote at `claim_time`, had stopped scale-in when the
-    /// ScaledObject was read at `read_time`.
+    /// ScaledObject was read at `read_time`. The caller has checked that its annotation is there.
     pub(super) fn check_paused(
         &self,
         mode: PauseMode,
@@ -83,10 +81,6 @@ impl ScalerFacts {
         claim_time: Timestamp,
         read_time: Timestamp,
     ) -> Result<(), Unconfirmed> {
-        if self.our_pause(mode).is_none() {
-            return Err(Unconfirmed::NoAnnotation);
-        }
-
         match (mode, &self.hpa) {
             (PauseMode::ScaleIn, None) => Err(Unconfirmed::NoHpa),
             (PauseMode::ScaleIn, Some(hpa)) if hpa.policy() != DISABLED_POLICY => {

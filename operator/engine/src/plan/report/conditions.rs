@@ -286,18 +286,17 @@ fn held_condition(target: &Target<'_>) -> Option<HeldCondition> {
 
     let record = target.hold_record();
     Some(match hold {
-        Hold::Running => HeldCondition::on_hold("updates are held".to_owned(), record.as_ref()),
         Hold::Tag(tag) if !target.is_held_at_other_version() => {
             HeldCondition::on_hold(format!("held at {tag}"), record.as_ref())
         }
-        Hold::Tag(_) if target.was_deployed_past_hold() => {
-            HeldCondition::on_hold("updates are held".to_owned(), record.as_ref())
-        }
-        Hold::Tag(tag) => {
+        Hold::Tag(tag) if !target.was_deployed_past_hold() => {
             let by = record.map(|record| format!(" ({record})")).unwrap_or_default();
             let message =
                 format!("held at {tag}{by}, which is not running; a hold moves nothing by itself");
             HeldCondition { reason: HeldReason::Mismatch, message }
+        }
+        Hold::Running | Hold::Tag(_) => {
+            HeldCondition::on_hold("updates are held".to_owned(), record.as_ref())
         }
     })
 }

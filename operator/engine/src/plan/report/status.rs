@@ -18,7 +18,7 @@ use crate::{
     observed::{SourceAnswer, WorkloadFacts},
     plan::{
         Rollout, StageOutcome,
-        findings::{Conclusions, ImageRevert, WantedImage},
+        findings::{Conclusions, WantedImage},
         pause,
         target_view::Target,
     },
@@ -220,12 +220,8 @@ fn block_status(block: &Block) -> BlockStatus {
 /// The latest times that another field manager has replaced Belay's image, oldest first.
 fn reverts(target: &Target<'_>, conclusions: &Conclusions) -> Vec<Revert> {
     let mut reverts = target.stored_status.map(|stored| stored.reverts.clone()).unwrap_or_default();
-    if let Some(ImageRevert { manager, image }) = &conclusions.revert {
-        reverts.push(Revert {
-            manager: limits::clip(manager, limits::FIELD_MANAGER),
-            value: limits::clip(image, limits::IMAGE),
-            time: Time(target.now),
-        });
+    if let Some(revert) = &conclusions.revert {
+        reverts.push(revert.clone());
         let excess = reverts.len().saturating_sub(limits::REVERTS);
         reverts.drain(..excess);
     }

@@ -170,8 +170,7 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 
     let Some(active) = target.active else { return };
-    let destinations = target.destinations(active);
-    if destinations.is_empty() {
+    let Some(previous) = target.first_destination(active) else {
         // The remark of a Release without a digest says why the digest is unknown.
         let mut unpinned = target.releases().filter(|release| target.has_bare_tag(release));
         if let Some(why) = unpinned.find_map(remark) {
@@ -182,8 +181,8 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
             findings.note(Note::NoWayBack, message);
         }
         return;
-    }
-    report_deleted_destination(target, active, &destinations, findings);
+    };
+    report_deleted_destination(target, active, previous, findings);
 }
 
 /// Warns if the registry has deleted the previous digest. Such a registry will probably delete the
@@ -191,11 +190,10 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
 fn report_deleted_destination(
     target: &Target<'_>,
     active: &Release,
-    destinations: &[&Release],
+    previous: &Release,
     findings: &mut Findings,
 ) {
     let Some(interval) = target.image_recheck_interval() else { return };
-    let Some(previous) = destinations.first() else { return };
     let Some(run) = open_activation(active) else { return };
     let Some(image) = images(previous).first() else { return };
 

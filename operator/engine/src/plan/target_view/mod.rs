@@ -315,10 +315,7 @@ impl<'a> Target<'a> {
     /// The pods, or an empty list if they are unknown. Unlike [`Self::pods`], this does not wait
     /// until the workload's controller has seen the current template.
     pub(super) fn last_seen_pods(&self) -> &'a [PodFacts] {
-        match self.observed.pods.value() {
-            Some(pods) => pods,
-            None => &[],
-        }
+        self.observed.pods.value().map(Vec::as_slice).unwrap_or_default()
     }
 
     /// Describes a pod of the current template that crashes or cannot pull its image. An update

@@ -26,10 +26,7 @@ pub(crate) struct Rebuild {
 impl Target<'_> {
     /// The image as Belay last wrote it, which may be with a later index than the Release's own.
     pub(crate) fn last_written_image(&self, release: &Release, image: &ContainerImage) -> String {
-        match self.later_index(release, image) {
-            Some(rebuilt) => rebuilt,
-            None => image.asked.clone(),
-        }
+        self.later_index(release, image).unwrap_or_else(|| image.asked.clone())
     }
 
     /// The image that Belay applied (`asked`), with the digest that the API server stored
