@@ -215,12 +215,10 @@ impl Migration<'_> {
             (JobState::Succeeded, _) => {
                 return self.store_outcome(record, MigrationOutcome::Succeeded);
             }
-            (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
-                let message = describe(&format!("failed ({reason}), and its pod is gone"));
-                return self.store_outcome(record, MigrationOutcome::Failed(message));
-            }
-            (JobState::Failed(reason), _) => {
-                let message = describe(&format!("failed ({reason})"));
+            (JobState::Failed(reason), pod) => {
+                let has_left_no_trace = pod == PodState::Missing && trouble.is_none();
+                let remark = if has_left_no_trace { ", and its pod is gone" } else { "" };
+                let message = describe(&format!("failed ({reason}){remark}"));
                 return self.store_outcome(record, MigrationOutcome::Failed(message));
             }
             // Tenants can edit the record, so check that it names the Job that Belay would have

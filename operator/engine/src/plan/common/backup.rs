@@ -66,13 +66,13 @@ pub fn refuse_saved_status(
         return None;
     }
 
-    let value = format!("{REFUSED_PREFIX}{saved}");
-    Some(Step::SaveStatus {
-        kind,
-        name: metadata.name.clone()?,
-        precondition: Precondition::from_metadata(metadata),
-        value,
-    })
+    write_copy(kind, metadata, format!("{REFUSED_PREFIX}{saved}"))
+}
+
+fn write_copy(kind: RecordKind, metadata: &ObjectMeta, value: String) -> Option<Step> {
+    let name = metadata.name.clone()?;
+    let precondition = Precondition::from_metadata(metadata);
+    Some(Step::SaveStatus { kind, name, precondition, value })
 }
 
 impl History<'_> {
@@ -129,12 +129,7 @@ impl History<'_> {
         if saved == Some(&value) {
             return None;
         }
-        Some(Step::SaveStatus {
-            kind,
-            name: metadata.name.clone()?,
-            precondition: Precondition::from_metadata(metadata),
-            value,
-        })
+        write_copy(kind, metadata, value)
     }
 
     /// Gives one restored object its status back. Anybody who may annotate a Release can forge the

@@ -157,11 +157,10 @@ fn block_and_accept<'a>(
     let mark_due = time::after_signed(ended, MARK_DELAY);
     if is_helm(change.manager)
         && target.why_helm_image_is_wanted().is_none()
-        && target.now < mark_due
+        && !findings.is_due_or_wake(mark_due, target.now)
     {
         findings
             .show_progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
-        findings.wake(mark_due);
         return Continue(ChangeOutcome::Contested);
     }
 

@@ -125,8 +125,7 @@ fn end_run_if_recovered(
     let retry = time::after(failed.last_transition_time.0, target.settings.deadline);
     let flaps = failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable)
         || pods::count_ended(observed, |pod| pod.is_new, open_activation(active)?.start_time.0) > 0;
-    if flaps && now < retry {
-        findings.wake(retry);
+    if flaps && !findings.is_due_or_wake(retry, now) {
         return None;
     }
 

@@ -40,14 +40,13 @@ pub(crate) fn report_overdue(target: &Target<'_>, findings: &mut Findings) {
         let name = &facts.scaled_object;
         let Some(cause) = why_overdue(target, name) else { continue };
 
-        if expires <= target.now {
+        if findings.is_due_or_wake(expires, target.now) {
             let message =
                 format!("the pause of the ScaledObject {name} ended at {expires}, and {cause}");
             let event = EventReason::PauseOverdue;
             note_with_event(target, Note::PauseOverdue, event, &message, findings);
             return;
         }
-        findings.wake(expires);
     }
 
     // The note stays while Belay tries again.

@@ -11,7 +11,7 @@ use belay_api::{
 };
 
 use super::{Pipeline, by_age};
-use crate::history::{activations, condition, name, true_condition};
+use crate::history::{activations, condition, name, reason, true_condition};
 
 /// The Releases that a Rollback goes from and to.
 pub(super) struct Route<'a> {
@@ -106,6 +106,5 @@ impl<'a> Pipeline<'a> {
 }
 
 fn was_rolled_back(release: &Release) -> bool {
-    condition(release, "Active")
-        .is_some_and(|active| active.reason == ActiveReason::RolledBack.as_str())
+    reason(release, "Active") == Some(ActiveReason::RolledBack)
 }

@@ -320,17 +320,12 @@ fn store_images(
         }
     }
 
+    let conditions = &mut status.conditions;
     if let Some(message) = approval_request(target, release, candidate) {
         let requested = ApprovalRequestedReason::Approval;
-        put_condition(
-            &mut status.conditions,
-            requested,
-            ConditionStatus::True,
-            &message,
-            target.now,
-        );
+        put_condition(conditions, requested, ConditionStatus::True, &message, target.now);
     } else {
-        status.conditions.retain(|condition| condition.type_ != APPROVAL_REQUESTED);
+        conditions.retain(|condition| condition.type_ != APPROVAL_REQUESTED);
     }
 
     if release.status.as_ref() == Some(&status) || target.history.is_active(release) {
