@@ -42,6 +42,4 @@ pub mod locate;
 pub mod program;
 pub mod report;
 
-#[doc(hidden)]
-pub use belay_editor::fuzzing;
 pub use belay_editor::{MAX_INPUT, scan, splice, split, verify};

@@ -11,8 +11,6 @@
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
-#[doc(hidden)]
-pub mod fuzzing;
 mod parallel;
 pub mod scan;
 pub mod splice;

@@ -1,12 +1,14 @@
 //! Properties that hold for any input, and for manifests in any style.
 
 use belay_post_renderer::{
-    fuzzing, scan,
+    scan,
     splice::{self, Action, Edit, EditOutcome},
     split, verify,
 };
 use proptest::prelude::*;
 use serde_yaml::Value;
+
+use crate::fuzzing;
 
 /// How the generated manifest writes one container.
 #[derive(Debug, Clone)]

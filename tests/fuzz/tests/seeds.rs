@@ -1,5 +1,8 @@
 //! Runs every seed through its target. An input that has found a fault becomes a seed.
 
+#[path = "../post-renderer/checks.rs"]
+mod editor_checks;
+
 use std::{fs, io, path::Path};
 
 fn run_seeds(name: &str, target: fn(&[u8])) -> io::Result<()> {
@@ -16,5 +19,5 @@ fn run_seeds(name: &str, target: fn(&[u8])) -> io::Result<()> {
 #[test]
 fn every_seed_passes_the_checks_of_its_target() -> io::Result<()> {
     run_seeds("ownership", belay_ownership::fuzzing::fuzz)?;
-    run_seeds("post-renderer", belay_editor::fuzzing::fuzz)
+    run_seeds("post-renderer", editor_checks::fuzz)
 }

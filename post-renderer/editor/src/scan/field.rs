@@ -19,7 +19,7 @@ pub struct Field {
     pub subject: String,
     /// An image field is never added, and only accepts an image reference.
     pub(crate) is_image: bool,
-    pub(crate) layout: Layout,
+    pub layout: Layout,
 }
 
 /// Converts the index of a list's item to an element of a path.

@@ -40,12 +40,12 @@ pub struct Obstacle {
 
 /// An entry of a mapping.
 #[derive(Debug, Clone)]
-pub(crate) struct Entry {
+pub struct Entry {
     pub(crate) key: Range<usize>,
     /// Exact for aliases, flow collections and scalars, except that a block scalar's span may end
     /// in the next line's indentation.
     pub(crate) value: Range<usize>,
-    pub(crate) form: Form,
+    pub form: Form,
     /// The value's anchor or, for an alias, the anchor it refers to. May be [`NO_ANCHOR`].
     pub(crate) anchor: AnchorId,
     /// How many aliases in the document refer to that anchor.
@@ -65,7 +65,7 @@ pub(crate) struct Merge {
 
 /// The source layout of a field and of the mapping that contains it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Layout {
+pub struct Layout {
     /// The offset of the mapping.
     pub(crate) offset: usize,
     /// Whether the mapping is written in braces.
@@ -78,22 +78,22 @@ pub(crate) struct Layout {
     /// Set if a merge key supplies the field, whether or not the mapping has its own entry too.
     pub(crate) merge: Option<Merge>,
     /// Set if the field cannot be edited.
-    pub(crate) obstacle: Option<Obstacle>,
+    pub obstacle: Option<Obstacle>,
 }
 
 impl Layout {
     /// Returns the effective entry, which is the last with the field's key.
-    pub(crate) fn entry(&self) -> Option<&Entry> {
+    pub fn entry(&self) -> Option<&Entry> {
         self.own_entries.last().and_then(|&index| self.entries.get(index))
     }
 
     /// Whether the field has an entry, even an empty one, or comes from a merge key.
-    pub(crate) fn is_present(&self) -> bool {
+    pub fn is_present(&self) -> bool {
         !self.own_entries.is_empty() || self.merge.is_some()
     }
 
     /// Returns the scalar as Helm reads it.
-    pub(crate) fn text(&self) -> Option<&str> {
+    pub fn text(&self) -> Option<&str> {
         match self.entry() {
             Some(entry) => entry.text.as_deref(),
             None => self.merge.as_ref()?.text.as_deref(),

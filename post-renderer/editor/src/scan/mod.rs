@@ -23,10 +23,10 @@ use memchr::memmem;
 
 pub use belay_workload::WorkloadKind;
 
-pub(crate) use self::layout::{Entry, Layout, Merge};
+pub(crate) use self::layout::Merge;
 pub use self::{
     field::Field,
-    layout::{Form, Obstacle},
+    layout::{Entry, Form, Layout, Obstacle},
     objects::{Object, ParsedObjects},
 };
 use crate::{

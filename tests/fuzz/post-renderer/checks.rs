@@ -1,13 +1,13 @@
-//! This crate's fuzz target.
+//! What the editor must do for any input. The fuzzer, the test of its seeds and the post-renderer's
+//! property tests all include this file.
 
-use belay_ownership::FieldPath;
-
-use crate::{
+use belay_editor::{
     scan::{self, Field, Form, Manifest},
     splice::{self, Action, Edit, EditOutcome},
     split,
     verify::{self, Stage, VerifyError},
 };
+use belay_ownership::FieldPath;
 
 /// More edits per input would only slow the fuzzer down.
 const MAX_EDITS: usize = 32;
@@ -20,7 +20,7 @@ const MAX_EDITS: usize = 32;
 /// verified edit loses a document or misses its image, or if editing an ordinary image breaks a
 /// document that both parsers could read. Those are the scanner's parser, and the independent one
 /// with which `verify` checks an edit.
-pub fn fuzz(data: &[u8]) {
+pub(crate) fn fuzz(data: &[u8]) {
     check_split(data);
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };
     check_untouched(&manifest);
