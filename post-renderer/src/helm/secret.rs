@@ -1,6 +1,6 @@
 //! A value that must not be printed.
 
-use std::{convert::Infallible, fmt, str::FromStr};
+use std::fmt;
 
 /// A token. It has no `Display`, and `Debug` reveals nothing, not even its length.
 #[derive(Clone, PartialEq, Eq)]
@@ -19,14 +19,6 @@ impl From<String> for Secret {
     }
 }
 
-impl FromStr for Secret {
-    type Err = Infallible;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Ok(Self(text.to_owned()))
-    }
-}
-
 impl fmt::Debug for Secret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("[redacted]")
@@ -39,7 +31,7 @@ mod tests {
 
     #[test]
     fn a_secret_is_redacted_unless_it_is_exposed() {
-        let secret: Secret = "hunter2".parse().unwrap();
+        let secret = Secret::from("hunter2".to_owned());
         assert_eq!(
             format!("{secret:?} {:#?}", Some(&secret)),
             "[redacted] Some(\n    [redacted],\n)"

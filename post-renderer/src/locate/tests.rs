@@ -117,7 +117,7 @@ fn a_contradiction_fails_and_names_both_sources(
 
 #[test]
 fn a_token_is_compared_but_never_shown() {
-    let token = |text: &str| text.parse::<Secret>().unwrap();
+    let token = |text: &str| Secret::from(text.to_owned());
     let mut given = LocationOptions::default();
     given.kube.kube_token = Some(token("hunter2"));
     let parent = helm(|helm| helm.kube.kube_token = Some(token("hunter3")));

@@ -127,7 +127,7 @@ fn an_option_overrides_what_the_kubeconfig_says() {
     let text = |value: &str| Some(Sourced::new(value.to_owned(), Source::HelmCommandLine));
     let access = Access {
         server: text("10.0.0.1:6443"),
-        token: Some(Sourced::new("xyz".parse().unwrap(), Source::HelmCommandLine)),
+        token: Some(Sourced::new("xyz".to_owned().into(), Source::HelmCommandLine)),
         as_user: text("alice"),
         as_groups: Some(Sourced::new(vec!["dev".to_owned()], Source::HelmCommandLine)),
         tls_server_name: text("kubernetes"),
