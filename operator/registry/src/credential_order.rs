@@ -30,7 +30,7 @@ pub struct CredentialResult<T> {
 
 /// Tries the next credential after a denial or a 404, because some registries hide what a
 /// credential may not read. The request is anonymous only if there are no credentials.
-pub(super) async fn try_each<T, F>(
+async fn try_each<T, F>(
     mut credentials: impl Stream<Item = PullCredential> + Unpin,
     attempt: impl Fn(Option<PullCredential>) -> F,
 ) -> CredentialResult<T>

@@ -153,20 +153,6 @@ impl RegistryError {
             | Self::Deadline { .. } => false,
         }
     }
-
-    /// A low-cardinality label for metrics.
-    pub fn category(&self) -> &'static str {
-        match self {
-            Self::Throttled { .. } => "throttled",
-            Self::Denied { .. } => "denied",
-            Self::RealmRefused { .. } => "realm",
-            Self::NotAllowed { .. } => "not-allowed",
-            Self::Upstream { .. } => "upstream",
-            Self::Transport { .. } | Self::ProxyRefusedPassword(_) => "transport",
-            Self::Deadline { .. } => "deadline",
-            Self::Unreadable { .. } => "unreadable",
-        }
-    }
 }
 
 /// Takes the place of a Secret's name in messages: "the pull secret of the operator".

@@ -1,7 +1,6 @@
 //! Checks whether an image exists.
 
 use data_encoding::HEXLOWER;
-use futures::stream;
 use http::{HeaderMap, Method, StatusCode};
 use oci_client::manifest::OciManifest;
 use reqwest::Url;
@@ -11,7 +10,7 @@ use tokio::time::Instant;
 use super::{
     Access, Image, OperatorCredentialError, PullCredential, Registry, RegistryError, RequestKind,
     ResponseProblem,
-    credential_order::{CredentialResult, WorkloadCredentials, try_each},
+    credential_order::{CredentialResult, WorkloadCredentials},
     exchange::RegistryRequest,
     paging::DEFAULT_PAGE_SIZE,
     reply::Reply,
@@ -39,24 +38,10 @@ pub struct ImageCheck {
     pub secret_name: Option<String>,
 }
 
-impl From<CredentialResult<ImagePresence>> for ImageCheck {
-    fn from(result: CredentialResult<ImagePresence>) -> Self {
-        let presence = result.outcome.map(|presence| presence.unwrap_or(ImagePresence::Missing));
-        Self { presence, secret_name: result.secret_name }
-    }
-}
-
 impl Registry {
-    /// Checks an image with each credential from [`Keyring::lookup`](super::Keyring::lookup) in
-    /// order, or anonymously if there are none. After a denial or a 404 it tries the next one,
-    /// because some registries hide images that a credential may not read.
-    pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> ImageCheck {
-        let credentials = stream::iter(credentials.to_vec());
-        try_each(credentials, |credential| self.find_image(image, credential)).await.into()
-    }
-
-    /// Runs [`Registry::check`] with the pod's credentials, then with the operator's if they are
-    /// allowed.
+    /// Checks an image with each of the pod's credentials in order, then with the operator's if
+    /// they are allowed, or anonymously if there are none. After a denial or a 404 it tries the
+    /// next one, because some registries hide images that a credential may not read.
     ///
     /// # Errors
     /// One of the operator's credentials is unavailable, and the image was not found without it.
@@ -65,9 +50,10 @@ impl Registry {
         image: &Image,
         credentials: WorkloadCredentials,
     ) -> Result<ImageCheck, OperatorCredentialError> {
-        self.with_credentials(image, credentials, |credential| self.find_image(image, credential))
-            .await
-            .map(ImageCheck::from)
+        let find = |credential| self.find_image(image, credential);
+        let result = self.with_credentials(image, credentials, find).await?;
+        let presence = result.outcome.map(|presence| presence.unwrap_or(ImagePresence::Missing));
+        Ok(ImageCheck { presence, secret_name: result.secret_name })
     }
 
     /// Returns the digest that a tag names. The token is kept for the next poll, which then needs

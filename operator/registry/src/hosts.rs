@@ -276,15 +276,8 @@ impl HostPolicy {
 
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
-        let url = format!("http://{registry}").parse::<Url>().ok();
-        let Some(Endpoint { host, port }) = url.as_ref().and_then(Endpoint::from_url) else {
-            return "https";
-        };
-
-        let allows_http = self
-            .allowed
-            .iter()
-            .any(|allowed| allowed.allows_http && allowed.is_endpoint(&host, port));
+        let url = format!("http://{registry}").parse::<Url>();
+        let allows_http = url.is_ok_and(|url| self.find_listed(&url).is_some());
         if allows_http { "http" } else { "https" }
     }
 

@@ -1,7 +1,5 @@
 //! Image references, and their URLs on a registry or a mirror.
 
-use std::fmt;
-
 use belay_api::limits::clip;
 use belay_engine::image::ImageRef;
 use reqwest::Url;
@@ -128,16 +126,6 @@ pub struct Platform {
     pub architecture: String,
     /// Such as `v7`.
     pub variant: Option<String>,
-}
-
-impl fmt::Display for Platform {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.os, self.architecture)?;
-        match &self.variant {
-            Some(variant) => write!(f, "/{variant}"),
-            None => Ok(()),
-        }
-    }
 }
 
 #[cfg(test)]

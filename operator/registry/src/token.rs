@@ -85,11 +85,8 @@ impl Registry {
         let repository = repository_in(registry).unwrap_or(image.repository());
         url.query_pairs_mut().append_pair("scope", &read_only_scope(repository, challenge));
 
-        let access = Access {
-            auth: credential.map_or(RegistryAuth::Anonymous, PullCredential::basic_auth),
-            issued_for: url.clone().into(),
-            credential_id: credential.map(PullCredential::fingerprint),
-        };
+        let auth = credential.map_or(RegistryAuth::Anonymous, PullCredential::basic_auth);
+        let access = Access { auth, ..Access::anonymous(&url, credential) };
         let reply = self.request(RegistryRequest::get(kind, url, &access)).await?.require_ok()?;
         match parse_token(&reply.body) {
             Some(token) => Ok(RegistryAuth::Bearer(token)),

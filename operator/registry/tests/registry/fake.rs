@@ -7,8 +7,8 @@ use std::{
 
 use belay_engine::{selection::TagFilter, version::Version};
 use belay_registry::{
-    Access, Content, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential, Registry,
-    RegistryError, RegistrySettings, WorkloadCredentials,
+    Access, Content, DnsLookup, HostPolicy, Image, ImageCheck, ImagePresence, Platform,
+    PullCredential, Registry, RegistryError, RegistrySettings, WorkloadCredentials,
 };
 use belay_testkit::scripted::Scripted;
 pub(crate) use belay_testkit::scripted::Seen;
@@ -156,7 +156,11 @@ pub(crate) fn trouble_word(trouble: &RegistryError) -> String {
         RegistryError::Throttled { kind, was_sent, .. } => format!("throttled {kind:?} {was_sent}"),
         RegistryError::NotAllowed { kind, .. } => format!("not-allowed {kind:?}"),
         RegistryError::Unreadable { kind, .. } => format!("unreadable {kind:?}"),
-        other => other.category().to_owned(),
+        RegistryError::RealmRefused { .. } => "realm".to_owned(),
+        RegistryError::Transport { .. } | RegistryError::ProxyRefusedPassword(_) => {
+            "transport".to_owned()
+        }
+        RegistryError::Deadline { .. } => "deadline".to_owned(),
     }
 }
 
@@ -170,7 +174,14 @@ pub(crate) fn access(head: Result<ImagePresence, RegistryError>) -> (String, Acc
 
 pub(crate) fn platforms_of(content: &Content) -> Vec<String> {
     let Content::Image { platforms, .. } = content else { panic!("{content:?}") };
-    platforms.iter().map(ToString::to_string).collect()
+    platforms.iter().map(platform_name).collect()
+}
+
+fn platform_name(Platform { os, architecture, variant }: &Platform) -> String {
+    match variant {
+        Some(variant) => format!("{os}/{architecture}/{variant}"),
+        None => format!("{os}/{architecture}"),
+    }
 }
 
 /// Formats an error and all its causes, in both forms.
@@ -182,6 +193,13 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
         cause = error.source();
     }
     text
+}
+
+/// Checks an image with only the pod's credentials.
+pub(crate) async fn check(client: &Registry, image: &Image, pod: &[PullCredential]) -> ImageCheck {
+    let credentials =
+        WorkloadCredentials { pod: pod.to_vec(), may_use_operator_credentials: false };
+    client.check_for_workload(image, credentials).await.unwrap()
 }
 
 /// The highest version of a repository, or why it is not known.

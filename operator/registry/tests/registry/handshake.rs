@@ -4,7 +4,7 @@ use belay_registry::Registry;
 use rstest::rstest;
 
 use crate::fake::{
-    DIGEST, Fake, Seen, Trap, answer, basic, bob, chain, demands, eve, found, settings, word,
+    DIGEST, Fake, Seen, Trap, answer, basic, bob, chain, check, demands, eve, found, settings, word,
 };
 
 const HEAD: &str = "HEAD /v2/acme/web/manifests/v1";
@@ -205,13 +205,13 @@ async fn the_next_credential_is_tried_where_one_is_refused() {
         .await;
     let client = fake.client();
     let image = fake.image();
-    let checked = client.check(&image, &[bob(), eve()]).await;
+    let checked = check(&client, &image, &[bob(), eve()]).await;
     assert_eq!(word(&checked.presence), format!("found {DIGEST}"));
     assert_eq!(checked.secret_name.as_deref(), Some("pull-eve"));
-    let checked = client.check(&image, &[bob()]).await;
+    let checked = check(&client, &image, &[bob()]).await;
     assert_eq!(word(&checked.presence), "denied Manifest 401");
     assert_eq!(checked.secret_name.as_deref(), Some("pull-bob"), "the refusal names it");
-    let checked = client.check(&image, &[]).await;
+    let checked = check(&client, &image, &[]).await;
     assert_eq!(
         (word(&checked.presence).as_str(), checked.secret_name),
         ("denied Manifest 401", None)
@@ -233,7 +233,7 @@ async fn a_failure_does_not_lead_to_the_next_credential(
             },
         )
         .await;
-    let checked = fake.client().check(&fake.image(), &[bob(), eve()]).await;
+    let checked = check(&fake.client(), &fake.image(), &[bob(), eve()]).await;
     assert_eq!(word(&checked.presence), expected);
     assert_eq!(fake.lines().len(), 2, "{:?}", fake.lines());
 }

@@ -6,7 +6,7 @@ use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 use belay_connect::error_chain;
 use belay_registry::{
     Clock, Cloud, CloudIdentity, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential,
-    Registry, RegistrySettings, WorkloadCredentials,
+    Registry, RegistryError, RegistrySettings, WorkloadCredentials,
     support::egress::{Proxy, ProxyLogin},
 };
 use belay_testkit::{
@@ -231,7 +231,7 @@ async fn a_named_registry_is_asked_through_the_proxy(
     let text = pod.check_after(0).await;
     assert!(text.contains(expected), "{text}");
     let sibling = pod.registry.head(&Image::parse("other.pkg.dev/a:1").unwrap(), None).await;
-    assert_eq!(sibling.unwrap_err().category(), "not-allowed");
+    assert!(matches!(sibling, Err(RegistryError::NotAllowed { .. })), "{sibling:?}");
     let mut asked = proxy.asked();
     asked.dedup();
     assert_eq!(asked, Vec::from_iter(is_used.then_some(pod.host)));

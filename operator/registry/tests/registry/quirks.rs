@@ -5,7 +5,7 @@ use http::Response;
 use rstest::rstest;
 
 use crate::fake::{
-    Body, DIGEST, Fake, Seen, answer, basic, bob, demands, eve, found, settings, word,
+    Body, DIGEST, Fake, Seen, answer, basic, bob, check, demands, eve, found, settings, word,
 };
 
 fn with_token(seen: &Seen) -> Response<Body> {
@@ -33,7 +33,7 @@ async fn an_image_is_found_despite_each_quirk_of_its_registry(
     #[case] secret: &str,
 ) {
     let fake = Fake::start(move |seen| quirk(seen).unwrap_or_else(|| with_token(seen))).await;
-    let checked = fake.client().check(&fake.image(), &[bob(), eve()]).await;
+    let checked = check(&fake.client(), &fake.image(), &[bob(), eve()]).await;
     assert_eq!(
         (word(&checked.presence), checked.secret_name.as_deref()),
         (format!("found {DIGEST}"), Some(secret))
