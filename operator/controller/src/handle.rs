@@ -3,10 +3,7 @@
 //! The servers answer probes from the start, but the [`Operator`] exists only while this replica
 //! leads. They therefore hold an [`OperatorHandle`], into which the leader puts the operator.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use belay_engine::replay::DebugFile;
 
@@ -97,12 +94,6 @@ impl OperatorHandle {
 
     fn operator(&self) -> Option<Arc<Operator>> {
         self.0.operator.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-impl fmt::Debug for OperatorHandle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OperatorHandle").field("ready", &self.check_ready()).finish_non_exhaustive()
     }
 }
 

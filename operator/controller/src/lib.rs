@@ -29,6 +29,5 @@ mod slots;
 pub mod start;
 mod stores;
 mod tags;
-mod time;
 mod turns;
 mod watch;

@@ -6,18 +6,22 @@
 use std::{collections::BTreeMap, io::Write, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use belay_adapters::cluster::{
-    ClaimedScaledObject, ErrorClass, OperatorStopper, RequestError, ScalerReader, ServerClock,
-    WriteScope, Writer, WriterSettings,
+use belay_adapters::{
+    cluster::{
+        ClaimedScaledObject, ErrorClass, OperatorStopper, RequestError, ScalerReader, ServerClock,
+        WriteScope, Writer, WriterSettings,
+    },
+    registry::support::clock::between,
 };
 use belay_connect::error_chain;
 use belay_engine::{
     Timestamp,
     plan::{Precondition, Step},
+    settings::Settings,
 };
 use tokio::time::Instant;
 
-use crate::{cli::OperatorDeployment, time::time_between};
+use crate::cli::{OperatorDeployment, ReleasePauses};
 
 /// The delay between two rounds.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -25,19 +29,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const STOP_TIMEOUT: Duration = Duration::from_secs(45);
 /// The poll interval while the operator stops.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// The options of `release-pauses`.
-#[derive(Debug, Clone)]
-pub(crate) struct ReleasePausesOptions {
-    /// `None` means all namespaces.
-    pub(crate) namespace: Option<String>,
-    /// Identifies Belay's pauses.
-    pub(crate) writer: WriterSettings,
-    /// The operator to stop first.
-    pub(crate) stop: Option<OperatorDeployment>,
-    /// How long to keep trying.
-    pub(crate) timeout: Duration,
-}
 
 /// Removes all claimed pauses and those that an earlier operator marked, and writes a line for each
 /// to `out`. It does nothing in a cluster without KEDA.
@@ -47,20 +38,26 @@ pub(crate) struct ReleasePausesOptions {
 pub(crate) async fn release_pauses(
     client: kube::Client,
     clock: ServerClock,
-    options: &ReleasePausesOptions,
+    arguments: &ReleasePauses,
     out: &mut (dyn Write + Send),
 ) -> Result<()> {
-    let deadline = Instant::now() + options.timeout;
-    if let Some(OperatorDeployment { namespace, name }) = &options.stop {
+    let deadline = Instant::now() + Duration::from(arguments.timeout);
+    if let Some(OperatorDeployment { namespace, name }) = &arguments.stop {
         let stopper = OperatorStopper::new(client.clone(), clock.clock());
         stop_operator(&stopper, namespace, name, deadline).await?;
     }
 
-    let scalers = ScalerReader::new(client.clone(), clock.clock(), options.writer.pause.clone());
-    let writer = Writer::new(client, clock.clock(), options.writer.clone());
+    let settings = WriterSettings::from_settings(&Settings {
+        prefix: arguments.annotation_prefix.clone(),
+        pause_marks: arguments.migrate_pause_mark.clone(),
+        ..Settings::default()
+    });
+    let scalers = ScalerReader::new(client.clone(), clock.clock(), settings.pause.clone());
+    let writer = Writer::new(client, clock.clock(), settings);
 
     loop {
-        let round = remove_all_pauses(&scalers, &writer, options, out).await?;
+        let round =
+            remove_all_pauses(&scalers, &writer, arguments.namespace.as_deref(), out).await?;
         let is_clear = round.remaining.is_empty() && round.list_error.is_none();
         if is_clear && round.removed_count == 0 {
             return Ok(());
@@ -70,7 +67,7 @@ pub(crate) async fn release_pauses(
         let wait = if is_clear {
             Duration::ZERO
         } else if let Some(until) = round.throttled_until {
-            time_between(clock.now(), until).max(RETRY_DELAY)
+            between(clock.now(), until).max(RETRY_DELAY)
         } else {
             RETRY_DELAY
         };
@@ -107,15 +104,15 @@ impl Round {
     }
 }
 
-/// Lists the pauses once, and tries to remove each.
+/// Lists the pauses once, and tries to remove each. Without a namespace, it searches all.
 async fn remove_all_pauses(
     scalers: &ScalerReader,
     writer: &Writer,
-    options: &ReleasePausesOptions,
+    namespace: Option<&str>,
     out: &mut (dyn Write + Send),
 ) -> Result<Round> {
     let mut round = Round::default();
-    let pauses = match scalers.list_claimed(options.namespace.as_deref()).await {
+    let pauses = match scalers.list_claimed(namespace).await {
         Ok(pauses) => pauses,
         Err(error) => {
             round.note_throttling(&error);

@@ -4,10 +4,9 @@ use std::{io::Write, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use belay_adapters::{
-    cluster::{self, PauseKeys, ServerClock, WriterSettings},
+    cluster::{self, ServerClock},
     forge::{Forge, PollerSettings},
 };
-use belay_engine::settings::Settings;
 use futures::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch};
 
@@ -17,7 +16,7 @@ use crate::{
     config::Config,
     listen::listen,
     metrics::Metrics,
-    release_pauses::{self, ReleasePausesOptions},
+    release_pauses,
     run::{OperatorHandle, OperatorParts, operate},
 };
 
@@ -53,20 +52,10 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     }));
 
     let inspect = Arc::new(handle.clone());
-    let health = serve_health(
-        health,
-        inspect.clone(),
-        metrics,
-        ConnectionLimits::default(),
-        when_stopped(stopped.clone()),
-    );
-    let admin = serve_admin(
-        admin,
-        inspect,
-        admin_access,
-        ConnectionLimits::default(),
-        when_stopped(stopped),
-    );
+    let limits = ConnectionLimits::default();
+    let health =
+        serve_health(health, inspect.clone(), metrics, limits, when_stopped(stopped.clone()));
+    let admin = serve_admin(admin, inspect, admin_access, limits, when_stopped(stopped));
 
     let operator = async move {
         let outcome = operate(parts, handle, stop).await;
@@ -88,25 +77,9 @@ pub(crate) async fn release_pauses(
     arguments: &ReleasePauses,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<()> {
-    let settings = Settings {
-        prefix: arguments.annotation_prefix.clone(),
-        pause_marks: arguments.migrate_pause_mark.clone(),
-        ..Settings::default()
-    };
-    let options = ReleasePausesOptions {
-        namespace: arguments.namespace.clone(),
-        writer: WriterSettings {
-            prefix: settings.prefix.clone(),
-            pause: PauseKeys::from_settings(&settings),
-            ..WriterSettings::default()
-        },
-        stop: arguments.stop.clone(),
-        timeout: arguments.timeout.into(),
-    };
-
     let clock = ServerClock::new();
     let client = connect(&clock)?;
-    release_pauses::release_pauses(client, clock, &options, out).await
+    release_pauses::release_pauses(client, clock, arguments, out).await
 }
 
 fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {

@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::{ErrorClass, RequestError, WriteResult, WriteScope};
+use belay_adapters::{
+    cluster::{ErrorClass, RequestError, WriteResult, WriteScope},
+    registry::support::clock::between,
+};
 use belay_api::{
     AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback, limits::clip, target::EventReason,
 };
@@ -23,7 +26,7 @@ use super::{
     refusal::refusal_cause,
     steps::{ends_rollback_or_pause, object_name, pause_write, step_name},
 };
-use crate::{key::Key, memory::KeyState, operator::Operator, stores::Snapshot, time::time_between};
+use crate::{key::Key, memory::KeyState, operator::Operator, stores::Snapshot};
 
 /// Retry delay after a conflict, in case no watch event follows.
 const CONFLICT_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -305,7 +308,7 @@ impl Operator {
         let wait = match error.class() {
             ErrorClass::Conflict => CONFLICT_RETRY_DELAY,
             ErrorClass::Throttled { until } => {
-                time_between(self.clock.now(), until).max(CONFLICT_RETRY_DELAY)
+                between(self.clock.now(), until).max(CONFLICT_RETRY_DELAY)
             }
             ErrorClass::Gone => {
                 // Nothing can be written to the namespace any more, so there is no retry.

@@ -7,6 +7,7 @@ use belay_api::{AnnotationPrefix, ReleaseTarget, TargetName, annotations::Annota
 use belay_engine::{
     Timestamp,
     analysis::Templates,
+    annotations::annotation,
     deploy::DeployRequest,
     observed::{
         Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, SourceAnswer,
@@ -58,13 +59,11 @@ struct SourceFacts {
 
 /// Converts a ReleaseTarget into the form that the engine reads.
 pub(super) fn target_record(target: &ReleaseTarget, prefix: &AnnotationPrefix) -> TargetRecord {
-    let key = prefix.key(AnnotationKey::Sightings);
-    let sightings =
-        target.metadata.annotations.as_ref().and_then(|annotations| annotations.get(&key));
+    let sightings = annotation(&target.metadata, prefix, AnnotationKey::Sightings);
     TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
-        sightings: sightings.cloned(),
+        sightings: sightings.map(str::to_owned),
     }
 }
 

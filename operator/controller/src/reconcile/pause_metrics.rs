@@ -3,6 +3,7 @@
 //! Belay pauses a ScaledObject before it applies an image, and resumes it afterwards. Both are only
 //! requests to KEDA. The metrics call one *proven* if KEDA was seen to act on it in time.
 
+use belay_adapters::registry::support::clock::between;
 use belay_api::{
     NamedValue as _,
     conditions::find,
@@ -10,9 +11,7 @@ use belay_api::{
 };
 use belay_engine::plan::PlannedEvent;
 
-use crate::{
-    key::Key, metrics::PauseProof, operator::Operator, stores::Snapshot, time::time_between,
-};
+use crate::{key::Key, metrics::PauseProof, operator::Operator, stores::Snapshot};
 
 impl Operator {
     /// Counts a KEDA pause as proven if it was in effect when an image was applied. Each pause is
@@ -35,7 +34,7 @@ impl Operator {
         let was_paused = events.iter().all(|event| event.reason != Note::RolledUnpaused.as_str());
         if is_new && was_paused {
             self.metrics.record_pause_proof(PauseProof::Proven);
-            let duration = time_between(since, self.clock.now());
+            let duration = between(since, self.clock.now());
             self.metrics.record_pause_proof_duration(duration);
         }
     }

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
-use belay_api::rollback::RollbackStatus;
 use belay_engine::{
     driver::{AnsweredCall, DriverDeployment, DriverRequest, Drivers},
+    history::has_ended,
     observed::PipelineFacts,
 };
 
@@ -28,10 +28,7 @@ impl Operator {
         let sources = revisions.filter_map(|revision| revision.source.as_deref());
         let github_repos = self.allow.deployable_repos(key.namespace(), sources);
 
-        let all_ended = snapshot
-            .rollbacks
-            .iter()
-            .all(|rollback| rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
+        let all_ended = snapshot.rollbacks.iter().all(|rollback| has_ended(rollback));
         let (deployment, probe) = self.memory.with(key, |state| {
             let calls = &mut state.driver_calls;
             // An answer is kept only while a Rollback or a policy can still use it.

@@ -6,7 +6,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::cluster::{ErrorClass, RequestError};
+use belay_adapters::{
+    cluster::{ErrorClass, RequestError},
+    registry::support::clock::between,
+};
 use belay_api::{
     Release, Rollback,
     conditions::{AVAILABLE, find},
@@ -29,7 +32,6 @@ use crate::{
     key::{Key, WorkloadId},
     operator::Operator,
     stores::{Snapshot, Workload},
-    time::time_between,
 };
 
 /// The delay after the facts could not be read again.
@@ -161,7 +163,7 @@ impl Operator {
         if let RefreshError::Read(error) = error
             && let ErrorClass::Throttled { until } = error.class()
         {
-            wait = wait.max(time_between(self.clock.now(), until));
+            wait = wait.max(between(self.clock.now(), until));
         }
         self.queue.enqueue_after(key, wait);
         ReconcileOutcome::Failed

@@ -6,17 +6,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::cluster::ErrorClass;
+use belay_adapters::{cluster::ErrorClass, registry::support::clock::between};
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, Scaler};
 use jiff::SignedDuration;
 use tokio::time::Instant;
 
-use crate::{
-    key::Key, lookups::Ticket, memory::ScalerRead, operator::Operator, stores::Workload,
-    time::time_between,
-};
+use crate::{key::Key, lookups::Ticket, memory::ScalerRead, operator::Operator, stores::Workload};
 
 /// The poll interval starts at this step and grows by it.
 const INTERVAL_STEP: Duration = Duration::from_millis(100);
@@ -98,7 +95,7 @@ impl Operator {
             Ok(scaler) => (Fact::known(scaler, now), Duration::ZERO),
             Err(error) => {
                 let delay = match error.class() {
-                    ErrorClass::Throttled { until } => time_between(now, until).max(MAX_INTERVAL),
+                    ErrorClass::Throttled { until } => between(now, until).max(MAX_INTERVAL),
                     _ => MAX_INTERVAL,
                 };
                 let reason = clip(&error_chain(&error), ITEM_MESSAGE);

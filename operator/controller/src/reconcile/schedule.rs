@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::cluster::PodWatch;
+use belay_adapters::{cluster::PodWatch, registry::support::clock::between};
 use belay_engine::{
     observed::{Fact, ImageAnswer},
     plan::{Lookup, Plan},
@@ -20,7 +20,6 @@ use crate::{
     memory::WatchedPods,
     operator::Operator,
     stores::Snapshot,
-    time::time_between,
 };
 
 /// The shortest delay that a plan can ask for.
@@ -65,7 +64,7 @@ impl Operator {
         }
 
         if let Some(wake) = plan.wake {
-            self.queue.enqueue_after(key, time_between(self.clock.now(), wake).max(MIN_REQUEUE));
+            self.queue.enqueue_after(key, between(self.clock.now(), wake).max(MIN_REQUEUE));
         }
     }
 

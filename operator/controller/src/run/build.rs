@@ -68,9 +68,11 @@ pub(super) fn build_operator(
     // Every write through this client fails once this replica has lost its Lease.
     let client = leadership.fence(client);
     let stores = build_stores(&settings, &queue);
+    let pause_keys = PauseKeys::from_settings(&settings);
 
     let github_poller = Arc::new(build_github_poller(forge, poller_settings, queue.clone()));
-    let writer = Writer::new(client.clone(), clock.clock(), writer_settings(&settings));
+    let writer =
+        Writer::new(client.clone(), clock.clock(), WriterSettings::from_settings(&settings));
     let image_checker = Arc::new(ImageChecker {
         client: client.clone(),
         registry,
@@ -105,12 +107,8 @@ pub(super) fn build_operator(
             .with_min_duration(options.takeover_delay),
         leadership,
         reader: Reader::new(client.clone(), clock.clock()),
-        scaler_reader: ScalerReader::new(
-            client.clone(),
-            clock.clock(),
-            PauseKeys::from_settings(&settings),
-        ),
-        pause_keys: PauseKeys::from_settings(&settings),
+        scaler_reader: ScalerReader::new(client.clone(), clock.clock(), pause_keys.clone()),
+        pause_keys,
         settings,
         clock,
         memory: Memory::default(),
@@ -147,15 +145,6 @@ fn build_github_poller(forge: Forge, settings: PollerSettings, queue: Queue) -> 
             queue.enqueue(&Key::Target(target));
         }
     })
-}
-
-fn writer_settings(settings: &Settings) -> WriterSettings {
-    WriterSettings {
-        prefix: settings.prefix.clone(),
-        field_manager: settings.field_manager.clone(),
-        pause: PauseKeys::from_settings(settings),
-        ..WriterSettings::default()
-    }
 }
 
 /// Makes the stores queue the targets that wait for others whenever a rollout ends.

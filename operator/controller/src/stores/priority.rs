@@ -2,8 +2,8 @@
 
 use belay_api::{
     AnnotationPrefix, annotations::AnnotationKey, conditions::find, reasons::TargetReadyReason,
-    rollback::RollbackStatus,
 };
+use belay_engine::history::has_ended;
 
 use super::Contents;
 use crate::{key::TargetId, queue::Priority};
@@ -15,9 +15,7 @@ impl Contents {
         let group = self.target_and_peers(target);
         let mut rollbacks = group.iter().flat_map(|id| self.rollbacks.of_target(id));
         // A new Rollback has no status yet, and it counts as one that has not ended.
-        if rollbacks
-            .any(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal))
-        {
+        if rollbacks.any(|rollback| !has_ended(rollback)) {
             return Priority::Rollback;
         }
         if self.is_unsettled(target, prefix) { Priority::Rollout } else { Priority::Routine }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
-    annotations::AnnotationKey, names,
+    annotations::AnnotationKey,
 };
 use belay_engine::{
     observed::{RefusalCause, WorkloadFacts},
@@ -41,14 +41,20 @@ pub struct WriterSettings {
     pub timeout: Duration,
 }
 
-impl Default for WriterSettings {
-    fn default() -> Self {
+impl WriterSettings {
+    pub fn from_settings(settings: &Settings) -> Self {
         Self {
-            prefix: AnnotationPrefix::default(),
-            field_manager: names::IMAGE_FIELD_MANAGER.to_owned(),
-            pause: PauseKeys::from_settings(&Settings::default()),
+            prefix: settings.prefix.clone(),
+            field_manager: settings.field_manager.clone(),
+            pause: PauseKeys::from_settings(settings),
             timeout: Duration::from_secs(40),
         }
+    }
+}
+
+impl Default for WriterSettings {
+    fn default() -> Self {
+        Self::from_settings(&Settings::default())
     }
 }
 
@@ -201,22 +207,12 @@ impl Writer {
             }
 
             Step::DeleteRelease { name, precondition } => {
-                self.delete::<Release>(
-                    namespace,
-                    name,
-                    &precondition.uid,
-                    Some(&precondition.resource_version),
-                )
-                .await
+                let version = Some(precondition.resource_version.as_str());
+                self.delete::<Release>(namespace, name, &precondition.uid, version).await
             }
             Step::DeleteRollback { name, precondition } => {
-                self.delete::<Rollback>(
-                    namespace,
-                    name,
-                    &precondition.uid,
-                    Some(&precondition.resource_version),
-                )
-                .await
+                let version = Some(precondition.resource_version.as_str());
+                self.delete::<Rollback>(namespace, name, &precondition.uid, version).await
             }
             Step::DeletePod { name, uid } => self.delete::<Pod>(namespace, name, uid, None).await,
             Step::DeleteTarget { uid } => {
