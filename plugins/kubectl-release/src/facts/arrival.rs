@@ -253,7 +253,7 @@ pub fn describe_without_replicas(
     if has_only_cron_jobs(snapshot) {
         return Some(UNTRIED);
     }
-    let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
+    let live = snapshot.live(prefix)?;
     if !live.has_replicas() || live.replicas.wanted > 0 {
         return None;
     }

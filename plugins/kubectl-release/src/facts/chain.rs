@@ -62,7 +62,7 @@ impl Chain {
         now: Timestamp,
     ) -> Self {
         let status = snapshot.status().cloned().unwrap_or_default();
-        let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix));
+        let live = snapshot.live(prefix);
         let inputs =
             ChainInputs { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
         let links = UpdateStep::ALL.iter().map(|step| inputs.link(*step)).collect();
@@ -83,7 +83,7 @@ struct ChainInputs<'a> {
 
 impl ChainInputs<'_> {
     fn title(&self) -> String {
-        let target = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
+        let target = self.snapshot.qualified_name();
         if let Some(outage) = self.snapshot.outage() {
             return format!("{target} is Unknown: {}.", outage.description);
         }

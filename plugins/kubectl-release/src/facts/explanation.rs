@@ -9,7 +9,6 @@ use belay_engine::advice::{Holder, JobName};
 use jiff::Timestamp;
 
 use super::{
-    live::LiveWorkload,
     obstacle::selected_candidate,
     pipeline,
     plan::{Destination, RollbackPreviewError, RollbackRequest, plan_rollback},
@@ -33,9 +32,8 @@ pub fn can_roll_back(
     let request = RollbackRequest { to: destination, force: false };
     let error = if snapshot.is_from_pipeline(Some(prefix)) {
         pipeline::preview_rollback(snapshot, prefix.clone(), &request).err()
-    } else if let Some(workload) = snapshot.workload() {
-        plan_rollback(snapshot, &LiveWorkload::from_object(workload, prefix), prefix, &request, now)
-            .err()
+    } else if let Some(live) = snapshot.live(prefix) {
+        plan_rollback(snapshot, &live, prefix, &request, now).err()
     } else {
         return true;
     };
@@ -113,9 +111,7 @@ fn holder(snapshot: &Snapshot, prefix: &AnnotationPrefix, summary: &TargetSummar
         return Holder::Workload;
     }
 
-    let has_own_hold = snapshot
-        .workload()
-        .is_some_and(|workload| LiveWorkload::from_object(workload, prefix).is_held(prefix));
+    let has_own_hold = snapshot.live(prefix).is_some_and(|live| live.is_held(prefix));
     if has_own_hold { Holder::Both } else { Holder::Namespace }
 }
 

@@ -7,7 +7,7 @@ use belay_api::AnnotationPrefix;
 use belay_engine::slim::Pod;
 
 use super::{
-    live::{LiveWorkload, describe_version},
+    live::describe_version,
     pods::{PodLine, pod_facts},
 };
 use crate::read::Snapshot;
@@ -18,7 +18,7 @@ pub fn pods_by_version<'s>(
     snapshot: &'s Snapshot,
     prefix: &AnnotationPrefix,
 ) -> Option<BTreeMap<String, Vec<&'s Pod>>> {
-    let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
+    let live = snapshot.live(prefix)?;
     let followed = *live.followed(&snapshot.status()?.containers, prefix).first()?;
     let source = live.source(prefix);
 
@@ -34,7 +34,7 @@ pub fn pods_by_version<'s>(
 /// Returns the versions that have a ready pod. It is `None` if the pods are unknown, or if the
 /// workload should have none.
 pub fn serving_versions(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Vec<String>> {
-    let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
+    let live = snapshot.live(prefix)?;
     if !live.has_replicas() || live.replicas.wanted == 0 {
         return None;
     }
@@ -46,7 +46,7 @@ pub fn serving_versions(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Optio
 
 /// Returns the versions that serve, if the workload's own version has no ready pod.
 pub fn serving_instead(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Vec<String>> {
-    let live = LiveWorkload::from_object(snapshot.workload()?, prefix);
+    let live = snapshot.live(prefix)?;
     let version = live.followed(&snapshot.status()?.containers, prefix).first()?.version();
     serving_versions(snapshot, prefix).filter(|serving| !serving.contains(&version))
 }

@@ -27,7 +27,10 @@ use super::{
 use crate::{
     Cluster,
     error::{Error, ErrorClass},
-    facts::{autoscaler::AtMaximum, left_behind::LeftBehind, setup::operator::how_to_install},
+    facts::{
+        autoscaler::AtMaximum, left_behind::LeftBehind, live::LiveWorkload,
+        setup::operator::how_to_install,
+    },
 };
 
 /// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
@@ -55,6 +58,36 @@ pub struct SnapshotParts {
     pub neighbours: bool,
     /// Whether its operator runs.
     pub lease: bool,
+}
+
+impl SnapshotParts {
+    /// All that a diagnosis may need.
+    pub const ALL: Self = Self {
+        releases: true,
+        rollbacks: true,
+        policies: true,
+        replica_sets: true,
+        controller_revisions: true,
+        pods: true,
+        helm_records: true,
+        operator: true,
+        group: true,
+        member_snapshots: true,
+        surroundings: true,
+        neighbours: true,
+        lease: true,
+    };
+
+    /// What the plan of an update or a rollback needs, and whether an operator will carry it out.
+    pub fn for_plan() -> Self {
+        Self {
+            releases: true,
+            rollbacks: true,
+            member_snapshots: true,
+            lease: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// The objects of one target.
@@ -115,6 +148,11 @@ pub struct MigrationJob {
 }
 
 impl Snapshot {
+    /// Returns `NAMESPACE/NAME`.
+    pub fn qualified_name(&self) -> String {
+        format!("{}/{}", self.namespace, self.name)
+    }
+
     /// Returns the ReleaseTarget, if it was read and exists.
     pub fn target(&self) -> Option<&ReleaseTarget> {
         Some(&self.target.value()?.as_ref()?.value)
@@ -221,6 +259,11 @@ impl Snapshot {
     /// Returns the workload, if it was read and exists.
     pub fn workload(&self) -> Option<&DynamicObject> {
         self.workload.value()?.as_ref()
+    }
+
+    /// Returns what Belay reads from the workload, if that was read and exists.
+    pub fn live(&self, prefix: &AnnotationPrefix) -> Option<LiveWorkload> {
+        Some(LiveWorkload::from_object(self.workload()?, prefix))
     }
 
     /// Returns the annotation prefix: from the flag, then from the ReleaseTarget, then the default.

@@ -12,19 +12,10 @@ use super::{
     change::patch_params,
     target::{Target, candidates},
 };
-use crate::{
-    Error,
-    cli::change::DryRun,
-    read::{Snapshot, SnapshotParts},
-};
+use crate::{Error, cli::change::DryRun, read::Snapshot};
 
 /// How often a patch is tried. Somebody else may write a Release between its read and its patch.
 const MAX_ATTEMPTS: usize = 5;
-
-/// Returns the parts of a snapshot that both verbs need.
-pub(super) fn snapshot_parts() -> SnapshotParts {
-    SnapshotParts { releases: true, member_snapshots: true, ..SnapshotParts::default() }
-}
 
 impl Target {
     /// Returns the candidate that the user means by `text`. An exact match of the tag is preferred.

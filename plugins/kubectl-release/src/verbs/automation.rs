@@ -25,7 +25,7 @@ pub(super) fn next_steps(rows: &[Row], snapshot: &Snapshot, session: &Session<'_
 }
 
 pub(super) fn pipeline_title(snapshot: &Snapshot) -> String {
-    format!("{}/{} is deployed by a pipeline.", snapshot.namespace, snapshot.name)
+    format!("{} is deployed by a pipeline.", snapshot.qualified_name())
 }
 
 /// Prints the rows and their next steps, and notes what could not be read.

@@ -4,10 +4,7 @@ use belay_api::annotations::AnnotationKey;
 use belay_engine::{history::tag, migration::has_succeeded};
 
 use super::{plan::row, target::Target};
-use crate::{
-    facts::helm::{HelmRelease, review::skipped_hook},
-    print::text::Line,
-};
+use crate::{facts::helm::review::skipped_hook_of, print::text::Line};
 
 impl Target {
     /// Names the migration that precedes `version`, and a hook of Helm that Belay skips.
@@ -24,8 +21,7 @@ impl Target {
             lines.push(row("migration", text));
         }
 
-        let helm_release = HelmRelease::from_records(&self.live, &self.snapshot.helm_records);
-        if let Some(hook) = skipped_hook(&helm_release, &self.live, &self.prefix) {
+        if let Some(hook) = skipped_hook_of(&self.snapshot, &self.prefix) {
             lines.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
         }
         lines

@@ -9,7 +9,6 @@ use clap::Args;
 use jiff::Timestamp;
 
 use super::{
-    approval,
     change::print_result,
     identity,
     plan::{preview_plan, row},
@@ -23,7 +22,7 @@ use crate::{
         plan::{Destination, running_release, running_version},
     },
     print::Line,
-    read::Snapshot,
+    read::{Snapshot, SnapshotParts},
 };
 
 #[derive(Debug, Clone, Args)]
@@ -40,7 +39,9 @@ pub struct RejectArgs {
 }
 
 pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let target = Target::read(&args.name, approval::snapshot_parts(), session).await?;
+    let parts =
+        SnapshotParts { releases: true, member_snapshots: true, ..SnapshotParts::default() };
+    let target = Target::read(&args.name, parts, session).await?;
     let version = &target.resolve_candidate(&args.tag)?.tag;
     let releases = releases_to_annotate(&target, version, session.out.now())?;
     if !preview_plan(plan_lines(&target, version), &args.change, session)? {

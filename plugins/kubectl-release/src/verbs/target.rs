@@ -218,8 +218,8 @@ impl TargetRef<'_> {
     /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.
     pub(super) fn heading(self, action: &str) -> Line {
         let cluster = self.cluster.describe();
-        let Snapshot { namespace, name, .. } = self.snapshot;
-        Line::styled(Paint::Bold, format!("{action} {namespace}/{name} in {cluster}"))
+        let name = self.snapshot.qualified_name();
+        Line::styled(Paint::Bold, format!("{action} {name} in {cluster}"))
     }
 }
 

@@ -13,9 +13,8 @@ use crate::{
         chain::Chain,
         changes::Changes,
         diagnosis::{Diagnosis, Retry},
-        helm::{HelmRelease, review},
+        helm::review,
         last_lines::LastLines,
-        live::LiveWorkload,
         pipeline,
     },
     print::{
@@ -64,22 +63,7 @@ struct ReportRow {
 
 pub(crate) async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let parts = SnapshotParts {
-        releases: true,
-        rollbacks: true,
-        replica_sets: true,
-        controller_revisions: true,
-        pods: true,
-        policies: true,
-        helm_records: true,
-        member_snapshots: true,
-        surroundings: true,
-        neighbours: true,
-        lease: true,
-        operator: true,
-        ..SnapshotParts::default()
-    };
-    let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
+    let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, SnapshotParts::ALL).await;
 
     let prefix_flag = session.global.annotation_prefix.as_ref();
     let report = if snapshot.is_from_pipeline(prefix_flag) {
@@ -165,14 +149,7 @@ impl WhyReport {
         prefix: &AnnotationPrefix,
         diagnosis: &Diagnosis,
     ) {
-        if let Some(live) =
-            snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix))
-            && let Some(hook) = review::skipped_hook(
-                &HelmRelease::from_records(&live, &snapshot.helm_records),
-                &live,
-                prefix,
-            )
-        {
+        if let Some(hook) = review::skipped_hook_of(snapshot, prefix) {
             self.add_row("hook", Icon::Warn, hook.problem);
             // The diagnosis's own steps already take the hook into account.
             if diagnosis.next_steps.is_empty() {

@@ -26,7 +26,6 @@ use super::{
     changes::Changes,
     explanation::{Placeholders, collect_placeholders},
     history::rollback_cause,
-    live::LiveWorkload,
     obstacle::{StuckRelease, TroubledPod, UnreadyPod},
     setup::{self, SetupProblem},
     summary::TargetSummary,
@@ -61,7 +60,7 @@ impl Diagnosis {
         let no_status = TargetStatus::default();
         let status = snapshot.status().unwrap_or(&no_status);
         let state = TargetSummary::from_status(snapshot.status());
-        let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, prefix));
+        let live = snapshot.live(prefix);
         let troubled_pod = TroubledPod::find_all(snapshot).into_iter().next();
         let stuck_release = StuckRelease::from_status(status);
         let rollback_reason = if state.reason == Some(TargetReadyReason::RolledBack) {

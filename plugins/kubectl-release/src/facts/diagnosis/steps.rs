@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     facts::{
-        helm::{HelmRelease, review},
+        helm::review,
         history::previous_release,
         setup::{SetupProblem, create_namespaces_first, operator_of},
     },
@@ -181,9 +181,7 @@ fn can_roll_back(evidence: &Evidence<'_>) -> bool {
 
 /// Whether `helm upgrade` runs a hook with a followed image, which an update by Belay would skip.
 fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
-    let Some(live) = evidence.live else { return false };
-    let helm_release = HelmRelease::from_records(live, &evidence.snapshot.helm_records);
-    review::skipped_hook(&helm_release, live, evidence.prefix).is_some()
+    review::skipped_hook_of(evidence.snapshot, evidence.prefix).is_some()
 }
 
 fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<Suggestion> {

@@ -42,7 +42,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     for problem in &diagnosis.setup_problems {
         findings.push(Finding::from_setup_problem(
             Check::Setup,
-            target.qualified_name(),
+            target.snapshot.qualified_name(),
             problem.clone(),
             &target.snapshot.cluster_flags,
         ));

@@ -23,16 +23,12 @@ pub struct TargetInputs<'a> {
 }
 
 impl TargetInputs<'_> {
-    pub(super) fn qualified_name(&self) -> String {
-        format!("{}/{}", self.snapshot.namespace, self.snapshot.name)
-    }
-
     pub(super) fn finding(
         &self,
         check: Check,
         level: Level,
         message: impl Into<String>,
     ) -> Finding {
-        Finding::new(check, level, self.qualified_name(), message)
+        Finding::new(check, level, self.snapshot.qualified_name(), message)
     }
 }

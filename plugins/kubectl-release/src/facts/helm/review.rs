@@ -7,7 +7,7 @@ use belay_render_rules::{
 };
 
 use super::{chart, record::Record, release::HelmRelease};
-use crate::facts::live::LiveWorkload;
+use crate::{facts::live::LiveWorkload, read::Snapshot};
 
 /// Returns the record's workloads and upgrade hooks. A workload that is in `live` gets its settings
 /// from there, because somebody may have changed them with kubectl.
@@ -70,4 +70,10 @@ pub fn skipped_hook(
     let workloads = chart_workloads(record, &[live], prefix);
     let workload = workloads.iter().find(|workload| is_same_workload(workload, live))?;
     Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook_hint(workload)
+}
+
+/// Like [`skipped_hook`], for a caller that has not decoded the target's Helm release.
+pub fn skipped_hook_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Hint> {
+    let live = snapshot.live(prefix)?;
+    skipped_hook(&HelmRelease::from_records(&live, &snapshot.helm_records), &live, prefix)
 }

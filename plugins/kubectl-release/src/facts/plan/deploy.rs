@@ -32,7 +32,7 @@ impl<'a> Members<'a> {
     }
 
     pub fn live(self, member: &Snapshot) -> Option<LiveWorkload> {
-        Some(LiveWorkload::from_object(member.workload()?, self.prefix))
+        member.live(self.prefix)
     }
 
     /// Predicts what the operator will make of the tag `typed` for one member.

@@ -111,7 +111,7 @@ pub fn gate_after_approval(
     now: Timestamp,
 ) -> Option<ClosedGate> {
     let instance = member.status()?.instance.clone()?;
-    let live = LiveWorkload::from_object(member.workload()?, prefix);
+    let live = member.live(prefix)?;
     let settings = Settings { instance, ..engine_input::assumed_settings(member, &live, prefix) };
 
     let mut observed = engine_input::to_observed(member, members, prefix, now).ok()?;

@@ -20,7 +20,7 @@ use clap::Args;
 
 use self::start::describe_start;
 use super::{
-    approval::{self, gated_candidate},
+    approval::gated_candidate,
     change::print_result,
     identity,
     plan::{Prompt, confirm_plan, row},
@@ -59,12 +59,7 @@ struct PendingUpdate<'a> {
 }
 
 pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = SnapshotParts {
-        rollbacks: true,
-        lease: true,
-        helm_records: true,
-        ..approval::snapshot_parts()
-    };
+    let parts = SnapshotParts { helm_records: true, ..SnapshotParts::for_plan() };
     let target = Target::read(&args.name, parts, session).await?;
     target.warn_of_outage(session)?;
 

@@ -30,10 +30,7 @@ use crate::{
         fleet::{Depth, ListedTarget},
         group::SharedFleet,
     },
-    verbs::status::{
-        parts,
-        refresh::{Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_target},
-    },
+    verbs::status::refresh::{Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_target},
 };
 
 const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
@@ -233,7 +230,7 @@ impl LivePage {
 
         // Read what `status NAME` reads, so that both come to the same diagnosis.
         let neighbours = self.neighbours_read.is_none_or(|read| read.elapsed() > NEIGHBOURS_AGE);
-        let parts = SnapshotParts { neighbours, ..parts::FULL };
+        let parts = SnapshotParts { neighbours, ..SnapshotParts::ALL };
         let mut snapshot = cluster.read_snapshot_among(namespace, name, parts, &self.fleet).await;
         if neighbours {
             self.neighbours_read = Some(Instant::now());

@@ -13,7 +13,7 @@ use super::{
     args::DeployArgs,
     follow::{WAIT_FOR_ANSWER, until_healthy},
     members_of,
-    readings::{Readings, snapshot_parts},
+    readings::Readings,
     refusal::steps_to_end_holds,
 };
 use crate::{
@@ -43,7 +43,7 @@ pub(super) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
 /// Fails unless Helm may deploy the tag. Returns a remark if not everything could be checked.
 async fn check(args: &DeployArgs, session: &mut Session<'_>) -> Result<Option<String>, Error> {
     let cluster = session.cluster()?;
-    let parts = SnapshotParts { surroundings: true, ..snapshot_parts() };
+    let parts = SnapshotParts { surroundings: true, ..SnapshotParts::for_plan() };
     let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
     if matches!(snapshot.target, Fact::Known(None))
         || matches!(snapshot.workload, Fact::Known(None))
@@ -147,13 +147,14 @@ async fn wait(
 ) -> Result<Exit, Error> {
     let deadline = Instant::now() + timeout;
     let cluster = session.cluster()?;
-    let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, snapshot_parts()).await;
+    let parts = SnapshotParts::for_plan();
+    let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
     // Helm may have created the workload a moment ago.
     if snapshot.status().is_none() {
         Readings::new(&cluster, &snapshot, timeout.min(WAIT_FOR_ANSWER)).next().await;
     }
 
-    let target = Target::read(&args.name, snapshot_parts(), session).await?;
+    let target = Target::read(&args.name, parts, session).await?;
     target.snapshot.require_members()?;
     let members = members_of(&target.snapshot, &target, session);
     let awaited = Awaited { version: &args.tag, image_tag: &args.tag, request: None };

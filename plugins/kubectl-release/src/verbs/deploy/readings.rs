@@ -12,16 +12,6 @@ use crate::{
 
 const RATE: Rate = Rate { min_interval: Duration::from_millis(200), poll_seconds: 2 };
 
-pub(super) fn snapshot_parts() -> SnapshotParts {
-    SnapshotParts {
-        releases: true,
-        rollbacks: true,
-        member_snapshots: true,
-        lease: true,
-        ..SnapshotParts::default()
-    }
-}
-
 pub(super) struct Readings<'a> {
     cluster: &'a Cluster,
     first: &'a Snapshot,
@@ -39,7 +29,8 @@ impl<'a> Readings<'a> {
         let mut refresh = Refresh::new(changes, RATE).with_timeout(Some(timeout));
         // The watch covers neither the Releases nor the other members.
         refresh.start_polling();
-        Self { cluster, first, parts: snapshot_parts(), refresh, last_read: None, failure: None }
+        let parts = SnapshotParts::for_plan();
+        Self { cluster, first, parts, refresh, last_read: None, failure: None }
     }
 
     /// Also reads the target's pods.

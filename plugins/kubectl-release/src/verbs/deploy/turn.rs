@@ -4,12 +4,7 @@ use belay_api::{NextStep, annotations::AnnotationKey};
 use kube::ResourceExt as _;
 use tokio::time::Instant;
 
-use super::{
-    args::DeployArgs,
-    follow::WAIT_FOR_ANSWER,
-    members_of,
-    readings::{Readings, snapshot_parts},
-};
+use super::{args::DeployArgs, follow::WAIT_FOR_ANSWER, members_of, readings::Readings};
 use crate::{
     Error, Session,
     error::ErrorClass,
@@ -24,7 +19,8 @@ pub(super) async fn read_target(
     args: &DeployArgs,
     session: &mut Session<'_>,
 ) -> Result<Target, Error> {
-    let parts = SnapshotParts { helm_records: true, surroundings: true, ..snapshot_parts() };
+    let parts =
+        SnapshotParts { helm_records: true, surroundings: true, ..SnapshotParts::for_plan() };
     let cluster = session.cluster()?;
     let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
 

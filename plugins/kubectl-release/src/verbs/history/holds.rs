@@ -17,8 +17,12 @@ use kube::ResourceExt as _;
 
 use crate::{
     Cluster,
-    facts::{live::LiveWorkload, timeline::TimelineRow},
+    facts::{
+        live::LiveWorkload,
+        timeline::{TimelineRow, timeline},
+    },
     read::{
+        Snapshot,
         api::api_resource,
         fleet::{Fleet, prefix_of},
     },
@@ -31,8 +35,18 @@ pub(super) struct CurrentHolds {
     pub(super) read_failures: Vec<String>,
 }
 
+/// Returns the timeline of one target, including its own hold if that is still in force.
+pub(crate) fn timeline_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<TimelineRow> {
+    let Snapshot { namespace, name, releases, rollbacks, .. } = snapshot;
+    let live = snapshot.live(prefix);
+    let status = snapshot.status();
+    let hold =
+        status.and_then(|status| own_hold_row(namespace, name, status, live.as_ref(), prefix));
+    timeline(releases.values(), rollbacks.values(), Vec::from_iter(hold), |_, _| prefix.clone())
+}
+
 /// Returns the row for a target's own hold, if it has one.
-pub(crate) fn own_hold_row(
+fn own_hold_row(
     namespace: &str,
     name: &str,
     status: &TargetStatus,

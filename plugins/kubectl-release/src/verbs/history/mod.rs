@@ -9,14 +9,13 @@ use belay_api::Release;
 use kube::ResourceExt as _;
 
 use self::args::HistoryArgs;
-pub(super) use self::holds::own_hold_row;
+pub(super) use self::holds::timeline_of;
 use super::display::{DisplayOptions, format_rfc3339, note_unparsed};
 use crate::{
     Error, Exit, Session,
     facts::{
         age,
         history::{HistoryEntry, add_approvals, add_migrations, entries, is_pruned, newer_schema},
-        live::LiveWorkload,
         timeline::TimelineRow,
     },
     print::{Line, Table, object, table::Shrink},
@@ -97,18 +96,7 @@ pub(crate) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
 /// The table has a row for each Release, so the holds follow it as notes.
 fn note_holds(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix));
-    let current = snapshot.status().and_then(|status| {
-        own_hold_row(&snapshot.namespace, &snapshot.name, status, live.as_ref(), &prefix)
-    });
-    let rows = crate::facts::timeline::timeline(
-        snapshot.releases.values(),
-        [],
-        Vec::from_iter(current),
-        |_, _| prefix.clone(),
-    );
-
-    for row in rows.into_iter().filter(TimelineRow::is_hold) {
+    for row in timeline_of(snapshot, &prefix).into_iter().filter(TimelineRow::is_hold) {
         let by = row.by.map(|by| format!(" by {by}")).unwrap_or_default();
         let reason = row.note.map(|reason| format!(": {reason}")).unwrap_or_default();
         let start = format_rfc3339(row.time);

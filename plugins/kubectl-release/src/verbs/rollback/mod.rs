@@ -111,14 +111,7 @@ async fn roll_back(
     members_going_back: &mut Vec<String>,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let parts = SnapshotParts {
-        releases: true,
-        rollbacks: true,
-        member_snapshots: true,
-        helm_records: true,
-        lease: true,
-        ..SnapshotParts::default()
-    };
+    let parts = SnapshotParts { helm_records: true, ..SnapshotParts::for_plan() };
     let cluster = session.cluster()?;
     let snapshot = cluster.read_snapshot(&cluster.namespace, name, parts).await;
     let request = RollbackRequest { to: destination, force: args.force };

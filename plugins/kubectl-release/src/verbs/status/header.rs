@@ -26,7 +26,7 @@ const DEFAULT_DEADLINE_SECONDS: i64 = 600;
 impl TargetView<'_> {
     pub(super) fn header_line(&self, options: &DisplayOptions) -> Line {
         let summary = &self.summary;
-        let name = format!("{}/{}", self.snapshot.namespace, self.snapshot.name);
+        let name = self.snapshot.qualified_name();
         // An outage means that the target's operator does not run, so the status may be stale.
         if self.snapshot.outage().is_some() {
             let state = Line::styled(Paint::Warn, "Unknown ⚠");

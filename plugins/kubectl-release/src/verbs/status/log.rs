@@ -46,14 +46,10 @@ impl ChangeLog {
             Some(change) => format!("{change} {text}"),
             None => text,
         };
-        let snapshot = view.snapshot;
+        let time = format_rfc3339(options.now);
+        let name = view.snapshot.qualified_name();
         let status = &summary.reason_text;
-        let line = format!(
-            "{} {}/{} {status:STATUS_WIDTH$} {shown}",
-            format_rfc3339(options.now),
-            snapshot.namespace,
-            snapshot.name
-        );
+        let line = format!("{time} {name} {status:STATUS_WIDTH$} {shown}");
 
         self.last_content = Some(content);
         self.last_change = change;

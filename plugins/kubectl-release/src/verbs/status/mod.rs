@@ -11,7 +11,6 @@ mod image;
 mod list;
 mod log;
 mod page;
-pub(super) mod parts;
 mod pipelines;
 pub(super) mod refresh;
 mod resumed;
@@ -64,7 +63,7 @@ async fn show_target(
     let parts = if args.output.machine_format().is_some() {
         SnapshotParts { lease: true, helm_records: args.shows_chart(), ..SnapshotParts::default() }
     } else {
-        parts::FULL
+        SnapshotParts::ALL
     };
 
     let snapshot = cluster.read_snapshot(&cluster.namespace, name, parts).await;

@@ -29,7 +29,7 @@ impl<'s> TargetView<'s> {
         let prefix = snapshot.prefix(prefix);
         Self {
             summary: TargetSummary::from_status(status.as_ref()),
-            live: snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix)),
+            live: snapshot.live(&prefix),
             status: status.unwrap_or_default(),
             snapshot,
             prefix,

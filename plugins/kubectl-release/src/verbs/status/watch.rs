@@ -11,7 +11,6 @@ use super::{
     args::{StatusArgs, Until},
     awaited::{AwaitedVersion, Deadline},
     log::ChangeLog,
-    parts::BASIC,
     raw_target,
     refresh::{Rate, Refresh, Tick, watch_target},
     screen::Screen,
@@ -56,11 +55,10 @@ struct Ending {
 /// members and on a freeze. Returns `snapshot` if the target can no longer be read.
 async fn complete_for_final_frame(cluster: &Cluster, snapshot: Snapshot) -> Snapshot {
     let parts = SnapshotParts {
-        member_snapshots: true,
-        surroundings: true,
-        neighbours: true,
-        rollbacks: true,
-        ..BASIC
+        policies: false,
+        controller_revisions: false,
+        operator: false,
+        ..SnapshotParts::ALL
     };
     let complete = cluster.read_snapshot(&snapshot.namespace, &snapshot.name, parts).await;
     if complete.target().is_some() { complete } else { snapshot }
@@ -76,7 +74,14 @@ pub(super) async fn run(
     let namespace = cluster.namespace.clone();
     // Helm's records are read only for the final frame. `--for` needs the group, because another
     // member can keep the version from arriving.
-    let parts = SnapshotParts { helm_records: false, group: args.awaited.is_some(), ..BASIC };
+    let parts = SnapshotParts {
+        releases: true,
+        replica_sets: true,
+        pods: true,
+        group: args.awaited.is_some(),
+        lease: true,
+        ..SnapshotParts::default()
+    };
     let mut snapshot = cluster.read_snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     warn_of_unread_leases(&snapshot.lease, args, session)?;
@@ -158,7 +163,7 @@ fn update_snapshot(
     match &later.target {
         Fact::Known(Some(_)) => {}
         Fact::Known(None) => {
-            let message = format!("{}/{} was deleted", later.namespace, later.name);
+            let message = format!("{} was deleted", later.qualified_name());
             return Err(Error::new(ErrorClass::NotFound, message));
         }
         // Keep the last snapshot until a read succeeds again.

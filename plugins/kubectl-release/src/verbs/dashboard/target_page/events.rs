@@ -5,11 +5,7 @@ use belay_engine::history::reason;
 
 use super::{Badge, PageInputs};
 use crate::{
-    facts::{
-        history::describe_initiator,
-        plan::running_version,
-        timeline::{DEPLOYED, TimelineRow, timeline},
-    },
+    facts::{history::describe_initiator, plan::running_version, timeline::DEPLOYED},
     print::Icon,
     verbs::{
         dashboard::{
@@ -17,7 +13,7 @@ use crate::{
             html::{Moment, icon_of},
             links::web_link,
         },
-        history::own_hold_row,
+        history::timeline_of,
     },
 };
 
@@ -33,12 +29,6 @@ pub(super) struct TimelineEvent {
 }
 
 impl PageInputs<'_> {
-    fn hold_row(&self) -> Option<TimelineRow> {
-        let snapshot = self.snapshot;
-        let status = snapshot.status()?;
-        own_hold_row(&snapshot.namespace, &snapshot.name, status, self.live.as_ref(), &self.prefix)
-    }
-
     /// Whether the active Release is still rolling out or baking.
     fn awaits_verdict(&self) -> bool {
         let health = self.snapshot.active_release().and_then(|active| reason(active, "Healthy"));
@@ -46,14 +36,9 @@ impl PageInputs<'_> {
     }
 
     pub(super) fn events(&self) -> Vec<TimelineEvent> {
-        let releases = self.snapshot.releases.values();
-        let rollbacks = self.snapshot.rollbacks.values();
-        let holds = self.hold_row().into_iter().collect();
-        let changes = timeline(releases, rollbacks, holds, |_, _| self.prefix.clone());
-
         let mut seen_versions = Vec::new();
         let mut events = Vec::new();
-        for change in changes {
+        for change in timeline_of(self.snapshot, &self.prefix) {
             // A version gets its button only at its newest event.
             let version = change.version.as_deref();
             let is_newest = version.is_some() && !seen_versions.contains(&change.version);

@@ -97,7 +97,7 @@ impl TargetPage {
         options: &DisplayOptions,
     ) -> Self {
         let prefix = snapshot.prefix(options.prefix_flag.as_ref());
-        let live = snapshot.workload().map(|workload| LiveWorkload::from_object(workload, &prefix));
+        let live = snapshot.live(&prefix);
         let inputs = PageInputs { snapshot, prefix, live, permissions, options };
 
         let mut page = Self {
