@@ -226,7 +226,7 @@ impl ChainInputs<'_> {
         let source_error = note_message(self.status, Note::SourceUnread);
         let (icon, text) = match (&self.diagnosis.cause, source_error) {
             (Some(cause), _) if cause.step == step => {
-                (icon(cause.severity), self.describe_cause(cause))
+                (cause.severity.icon(), self.describe_cause(cause))
             }
             (Some(cause), _) if cause.step < step => (Icon::None, self.describe_not_reached(step)),
             // If the source could not be read, "no newer release" would be a guess.
@@ -388,15 +388,6 @@ impl ChainInputs<'_> {
             return explain::<HealthyReason>(&healthy.reason).map(Explanation::clause);
         }
         Some(healthy.message.clone())
-    }
-}
-
-fn icon(severity: Severity) -> Icon {
-    match severity {
-        Severity::Busy => Icon::Busy,
-        Severity::Waiting => Icon::Idle,
-        Severity::Unclear => Icon::Warn,
-        Severity::Broken => Icon::Bad,
     }
 }
 

@@ -45,14 +45,7 @@ pub struct StuckRelease {
     /// The release, its gate and the reason, in one line.
     pub line: String,
     /// `None` if Belay is unsure which release is next.
-    pub gated: Option<GatedTag>,
-}
-
-/// A release's tag, and the gate at which it waits.
-#[derive(Debug, Clone)]
-pub struct GatedTag {
-    pub gate: Gate,
-    pub tag: String,
+    pub gated: Option<GatedVersion>,
 }
 
 impl StuckRelease {
@@ -67,8 +60,8 @@ impl StuckRelease {
     }
 
     fn at_gate(status: &TargetStatus) -> Option<Self> {
-        let GatedVersion { gate, tag, line } = describe_gated(stuck_candidate(status)?)?;
-        Some(Self { line, gated: Some(GatedTag { gate, tag: tag.to_owned() }) })
+        let gated = describe_gated(stuck_candidate(status)?)?;
+        Some(Self { line: gated.line.clone(), gated: Some(gated) })
     }
 
     /// Whether the release is blocked, which is intended and no fault of the setup.
@@ -79,7 +72,7 @@ impl StuckRelease {
     /// Returns the first step for its gate. A blocked release has none here, because what helps
     /// depends on why it is blocked.
     pub fn next_step(&self, placeholders: &Placeholders<'_>) -> Option<Suggestion> {
-        let GatedTag { gate, tag } = self.gated.as_ref()?;
+        let GatedVersion { gate, tag, .. } = self.gated.as_ref()?;
         if is_block(*gate) {
             return None;
         }
@@ -89,18 +82,20 @@ impl StuckRelease {
 }
 
 /// A newer version that waits at a gate.
-pub struct GatedVersion<'s> {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GatedVersion {
     pub gate: Gate,
-    pub tag: &'s str,
+    pub tag: String,
     /// Names the tag, and says why the version waits.
     pub line: String,
 }
 
-fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion<'_>> {
+fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion> {
     let gate = candidate.known_gate()?;
-    let tag = candidate.tag.as_str();
+    let tag = candidate.tag.clone();
     let separator = if needs_name(gate) { " " } else { ": " };
-    Some(GatedVersion { gate, tag, line: format!("{tag}{separator}{}", describe_gate(candidate)?) })
+    let line = format!("{tag}{separator}{}", describe_gate(candidate)?);
+    Some(GatedVersion { gate, tag, line })
 }
 
 /// Says why a candidate waits, if it does.
@@ -120,8 +115,8 @@ pub fn needs_name(gate: Gate) -> bool {
 
 /// Returns the candidates that wait for a harmless reason but still deserve a line. Those are the
 /// best candidate at each gate, and every candidate that waits for a person.
-pub fn versions_at_gates(status: &TargetStatus) -> impl Iterator<Item = GatedVersion<'_>> {
-    let mut versions: Vec<GatedVersion<'_>> = Vec::new();
+pub fn versions_at_gates(status: &TargetStatus) -> impl Iterator<Item = GatedVersion> {
+    let mut versions: Vec<GatedVersion> = Vec::new();
     for version in status.candidates.iter().filter_map(describe_gated) {
         let is_first_at_gate = versions.iter().all(|earlier| earlier.gate != version.gate);
         let is_shown = match version.gate.attention() {
@@ -138,11 +133,11 @@ pub fn versions_at_gates(status: &TargetStatus) -> impl Iterator<Item = GatedVer
 
 /// Returns the highest version that only `range` keeps out. Versions below the running one can be
 /// outside the range too, and are skipped.
-pub fn outside_range<'s>(status: &'s TargetStatus, order: &Order) -> Option<GatedVersion<'s>> {
+pub fn outside_range(status: &TargetStatus, order: &Order) -> Option<GatedVersion> {
     let running = order.rank_of_image(status.current.as_ref()?.tag.as_ref()?);
     let mut versions = status.candidates.iter().filter_map(describe_gated);
     versions.find(|version| {
-        version.gate == Gate::Range && order.rank(version.tag, None).is_above(&running)
+        version.gate == Gate::Range && order.rank(&version.tag, None).is_above(&running)
     })
 }
 

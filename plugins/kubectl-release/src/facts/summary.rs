@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::print::Icon;
 
 /// The state of a target.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TargetSummary {
     /// The reason of `Ready` as the operator wrote it, or `Unknown` if there is none.
     pub reason_text: String,
@@ -76,11 +76,8 @@ impl TargetSummary {
         Self {
             reason_text: TargetReadyReason::Unknown.as_str().to_owned(),
             reason: Some(TargetReadyReason::Unknown),
-            since: None,
             message: why.to_owned(),
-            stalled: None,
-            progressing: None,
-            is_read_only: false,
+            ..Self::default()
         }
     }
 

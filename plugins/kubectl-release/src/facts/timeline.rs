@@ -20,7 +20,7 @@ use super::history::{HistoryEntry, find_activating_rollback, given_reason, versi
 use crate::print::Paint;
 
 /// One row. Scripts read these fields.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct TimelineRow {
     pub time: Timestamp,
     /// When a hold or a freeze ended.
@@ -66,18 +66,7 @@ impl TimelineRow {
             Some(record) => (Some(record.by), record.reason),
             None => (None, None),
         };
-        Self {
-            time,
-            until: None,
-            namespace,
-            target,
-            event,
-            version: None,
-            by,
-            note,
-            url: None,
-            object,
-        }
+        Self { time, namespace, target, event, by, note, object, ..Self::default() }
     }
 
     /// The row for a freeze, which holds a whole namespace.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::out::Console;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Table {
     columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
@@ -39,14 +39,7 @@ const EMPTY: &str = "-";
 
 impl Table {
     pub fn new(columns: &[&'static str]) -> Self {
-        Self {
-            columns: columns.to_vec(),
-            rows: Vec::new(),
-            has_headers: true,
-            has_whole_commits: false,
-            max_width: 0,
-            shrink_steps: &[],
-        }
+        Self { columns: columns.to_vec(), has_headers: true, ..Self::default() }
     }
 
     #[must_use]

@@ -73,7 +73,7 @@ impl Cluster {
         let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
         // The record is decoded twice, because `Record` does not keep the structure of the values.
         let record: Record = record::decode(secret).map_err(unreadable)?;
-        let chart: chart::Chart = record::decode_as(secret).map_err(unreadable)?;
+        let chart: chart::Chart = record::decode(secret).map_err(unreadable)?;
         Ok((record, chart))
     }
 }

@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
     time::Duration,
 };
 
@@ -116,14 +115,8 @@ impl Outage {
 
     /// Returns the lines that tell the user about the outage.
     pub fn notes(&self) -> [String; 2] {
-        let note = format!("note: {self}: nothing moves while no operator runs");
+        let note = format!("note: {}: nothing moves while no operator runs", self.description);
         [note, format!("hint: {}", self.command)]
-    }
-}
-
-impl fmt::Display for Outage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.description)
     }
 }
 

@@ -17,13 +17,16 @@ use belay_engine::{
 };
 
 use super::evidence::Evidence;
-use crate::facts::{
-    age,
-    obstacle::{
-        TroubledPod, has_rollout_problem, needs_name, note_message, selected_candidate,
-        why_read_only,
+use crate::{
+    facts::{
+        age,
+        obstacle::{
+            TroubledPod, has_rollout_problem, needs_name, note_message, selected_candidate,
+            why_read_only,
+        },
+        summary::find_true,
     },
-    summary::find_true,
+    print::Icon,
 };
 
 /// How much a cause needs a person.
@@ -37,6 +40,17 @@ pub enum Severity {
     Unclear,
     /// Somebody must act.
     Broken,
+}
+
+impl Severity {
+    pub const fn icon(self) -> Icon {
+        match self {
+            Self::Busy => Icon::Busy,
+            Self::Waiting => Icon::Idle,
+            Self::Unclear => Icon::Warn,
+            Self::Broken => Icon::Bad,
+        }
+    }
 }
 
 /// Where a cause was found.

@@ -5,13 +5,8 @@ pub use belay_render_rules::record::{ApplyMethod, Record};
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde::de::DeserializeOwned;
 
-/// Decodes the record in a release Secret.
-pub fn decode(secret: &Secret) -> Result<Record, InvalidRecord> {
-    decode_as(secret)
-}
-
-/// Like [`decode`], for a type that takes other parts of the record.
-pub fn decode_as<T: DeserializeOwned>(secret: &Secret) -> Result<T, InvalidRecord> {
+/// Decodes the record in a release Secret, as a [`Record`] or a type that takes other parts of it.
+pub fn decode<T: DeserializeOwned>(secret: &Secret) -> Result<T, InvalidRecord> {
     let release = secret.data.as_ref().and_then(|data| data.get("release"));
     let ByteString(encoded) = release.ok_or(InvalidRecord::NoReleaseKey)?;
     helm_record::decode(encoded)

@@ -11,14 +11,15 @@ use serde::Serialize;
 use super::{Question, RepositoryFacts, question::TagStyle};
 
 /// The variants are ordered so that the higher one wins if two checks disagree.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Status {
     UpToDate,
+    #[default]
     Unknown,
     Outdated,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Finding {
     pub status: Status,
     pub newest_in_major: Option<String>,
@@ -46,16 +47,7 @@ pub struct Doubts {
 
 impl Finding {
     fn new(status: Status, message: impl Into<String>) -> Self {
-        Self {
-            status,
-            newest_in_major: None,
-            newest: None,
-            newer_in_other_form: None,
-            has_moved: false,
-            message: Some(message.into()),
-            is_registry_failure: false,
-            doubts: Doubts::default(),
-        }
+        Self { status, message: Some(message.into()), ..Self::default() }
     }
 
     fn registry_failure(why: &str) -> Self {

@@ -3,7 +3,6 @@
 //! Until then, the post-renderer lets the chart's tag through. Helm does not record whether a value
 //! came from a file or from `--set`, so the user's values file may have any older tag.
 
-use belay_engine::annotations::ContainerName;
 use serde_json::Value;
 
 use super::{
@@ -12,28 +11,20 @@ use super::{
     search::{Certainty, Search},
     slot::{Setting, Slot},
 };
-
-/// A container of a live workload.
-#[derive(Clone, Copy)]
-pub struct RunningContainer<'a> {
-    pub kind: &'a str,
-    pub workload: &'a str,
-    pub name: &'a ContainerName,
-    pub image: &'a str,
-}
+use crate::facts::outdated::ImageUse;
 
 /// Returns the `KEY=VALUE` for `--set-string` with which the chart renders the image of `running`,
 /// and with which the release's other containers keep the tags that Helm was given. It returns
 /// `None` if the key of `running` is in doubt.
 pub fn values_that_keep(
-    running: RunningContainer<'_>,
+    running: &ImageUse,
     chart: &Chart,
     containers: &[ChartContainer],
 ) -> Option<Vec<String>> {
     let own = containers.iter().find(|container| {
-        container.kind == running.kind
-            && container.workload == running.workload
-            && container.name == *running.name
+        container.kind == running.kind.as_str()
+            && container.workload == running.name
+            && container.name == running.container
     })?;
 
     let mut settings = Vec::new();

@@ -10,16 +10,12 @@ use clap::Parser as _;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::{
-    Dashboard,
-    html::Frame,
-    links::{TargetId, encode},
-    words::sentence,
-};
+use super::{Dashboard, html::Frame, links::encode, words::sentence};
 use crate::{
     Cluster, Console, Error, Exit, Session,
     cli::{self, Cli},
     out::Terminal,
+    read::NamespacedName,
     session::Review,
     verbs::{approve, deploy, hold, reject, resume, rollback},
 };
@@ -79,7 +75,7 @@ impl ActionVerb {
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Action {
     pub(super) verb: ActionVerb,
-    pub(super) target: TargetId,
+    pub(super) target: NamespacedName,
     pub(super) version: Option<String>,
     /// Whether the form of a rollback lets the person hold updates too.
     #[serde(default = "yes")]
@@ -193,7 +189,7 @@ impl Action {
     /// Returns the words after `kubectl release`.
     fn arguments(&self, form: &Confirmation) -> Vec<String> {
         let Confirmation { reason, hold, .. } = form;
-        let TargetId { namespace, name } = &self.target;
+        let NamespacedName { namespace, name } = &self.target;
         let mut words = [self.verb.command(), name, "-n", namespace].map(str::to_owned).to_vec();
         if self.verb == ActionVerb::ApproveNow {
             words.push("--now".to_owned());
@@ -342,7 +338,7 @@ mod tests {
         #[case] reason: &str,
         #[case] expected: &str,
     ) {
-        let target = TargetId::try_from("shop/cart".to_owned()).unwrap();
+        let target = NamespacedName::try_from("shop/cart".to_owned()).unwrap();
         let action = Action {
             verb,
             target,

@@ -1,50 +1,13 @@
 //! Builds the addresses that the page links to. Whoever can write a Release chooses its URL, so
 //! only web addresses become links.
 
-use std::fmt;
-
 use askama::filters::urlencode_strict;
-use belay_api::{Release, names::is_dns1123_subdomain};
+use belay_api::Release;
 use belay_engine::{
     annotations::Source,
     history::{revision, tag},
 };
 use http::Uri;
-use serde::Deserialize;
-
-/// Identifies a target in the query of the dashboard's own addresses.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-pub(super) struct TargetId {
-    pub(super) namespace: String,
-    pub(super) name: String,
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("expected NAMESPACE/NAME")]
-pub(super) struct InvalidTargetId;
-
-impl TryFrom<String> for TargetId {
-    type Error = InvalidTargetId;
-
-    /// Accepts only valid names, because both become part of a path on the API server.
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        match text.split_once('/') {
-            Some((namespace, name))
-                if is_dns1123_subdomain(namespace) && is_dns1123_subdomain(name) =>
-            {
-                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
-            }
-            _ => Err(InvalidTargetId),
-        }
-    }
-}
-
-impl fmt::Display for TargetId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.namespace, self.name)
-    }
-}
 
 /// Encodes text for a path or a query.
 pub(super) fn encode(text: &str) -> String {
@@ -121,16 +84,6 @@ mod tests {
     #[case("", false)]
     fn only_a_web_address_becomes_a_link(#[case] url: &str, #[case] is_link: bool) {
         assert_eq!(web_link(url).is_some(), is_link);
-    }
-
-    #[rstest]
-    #[case("shop/cart.v2", true)]
-    #[case("cart", false)]
-    #[case("shop/", false)]
-    #[case("shop/../secrets", false)]
-    #[case("shop/--all", false)]
-    fn a_target_is_a_namespace_and_a_name(#[case] text: &str, #[case] is_valid: bool) {
-        assert_eq!(TargetId::try_from(text.to_owned()).is_ok(), is_valid);
     }
 
     #[test]

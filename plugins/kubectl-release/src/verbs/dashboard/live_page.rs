@@ -17,7 +17,6 @@ use tokio::{sync::mpsc::Sender, time::Instant};
 use super::{
     Dashboard,
     html::{Moment, render},
-    links::TargetId,
     overview::{Overview, OverviewData},
     permissions::Permissions,
     target_page::TargetPage,
@@ -49,7 +48,7 @@ enum PageData {
 pub(super) struct LivePage {
     dashboard: Arc<Dashboard>,
     /// The target that the page shows, or `None` for the list of all targets.
-    target: Option<TargetId>,
+    target: Option<NamespacedName>,
     /// The result of the last read that succeeded.
     data: Option<PageData>,
     /// When the data was last known to be current.
@@ -85,7 +84,7 @@ struct WatchKey {
 pub(super) struct PageClosed;
 
 impl LivePage {
-    pub(super) async fn open(dashboard: Arc<Dashboard>, target: Option<TargetId>) -> Self {
+    pub(super) async fn open(dashboard: Arc<Dashboard>, target: Option<NamespacedName>) -> Self {
         let mut page = Self {
             dashboard,
             target,
@@ -215,7 +214,7 @@ impl LivePage {
 
     async fn read_target(
         &mut self,
-        TargetId { namespace, name }: &TargetId,
+        target: &NamespacedName,
         changes: Option<&Changes>,
     ) -> Result<PageData, Error> {
         let Dashboard { cluster, global, .. } = &*self.dashboard;
@@ -223,7 +222,7 @@ impl LivePage {
             && let Some(mut changed) = changes.and_then(Changes::known_targets).cloned()
         {
             // The change may have been one of the target's own workload.
-            changed.insert(NamespacedName { namespace: namespace.clone(), name: name.clone() });
+            changed.insert(target.clone());
             cluster.update_fleet(&mut fleet, &changed, None, Depth::Workload, None).await?;
             self.fleet = Fact::Known(fleet).into();
         }
@@ -231,6 +230,7 @@ impl LivePage {
         // Read what `status NAME` reads, so that both come to the same diagnosis.
         let neighbours = self.neighbours_read.is_none_or(|read| read.elapsed() > NEIGHBOURS_AGE);
         let parts = SnapshotParts { neighbours, ..SnapshotParts::ALL };
+        let NamespacedName { namespace, name } = target;
         let mut snapshot = cluster.read_snapshot_among(namespace, name, parts, &self.fleet).await;
         if neighbours {
             self.neighbours_read = Some(Instant::now());
@@ -317,7 +317,7 @@ impl LivePage {
         let rollbacks = cluster.api(&api_resource::<Rollback>(), namespace);
 
         // The list shows every ReleaseTarget, and the Releases that pipelines have recorded.
-        let Some(TargetId { namespace, name }) = &self.target else {
+        let Some(NamespacedName { namespace, name }) = &self.target else {
             let prefix = self.dashboard.global.annotation_prefix.clone().unwrap_or_default();
             let pipelines_only = Config::default().labels(&pipeline_label(&prefix));
             let streams = [

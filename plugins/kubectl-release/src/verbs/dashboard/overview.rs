@@ -7,26 +7,25 @@ use kube::ResourceExt as _;
 use super::{
     Dashboard,
     html::{Moment, icon_of, tone},
-    links::TargetId,
     words,
 };
 use crate::{
     Error,
     facts::{
         history::HistoryEntry,
-        obstacle::{StuckRelease, is_block},
+        obstacle::{GatedVersion, StuckRelease, is_block},
         summary::TargetSummary,
     },
     print::Icon,
     read::{
-        Fact,
+        Fact, NamespacedName,
         fleet::{Depth, Fleet, ListedTarget},
         lease::Outage,
     },
     verbs::{
         display::DisplayOptions,
         status::{
-            backlog::{self, NewerVersion, needs_person},
+            backlog::{self, needs_person},
             refresh::Changes,
         },
     },
@@ -135,7 +134,7 @@ struct Section {
 
 struct TargetRow {
     urgency: Urgency,
-    target: TargetId,
+    target: NamespacedName,
     icon: Icon,
     state: String,
     version: String,
@@ -235,10 +234,10 @@ impl TargetRow {
                 }
             }
             // Otherwise the row explains the newer version, or else the target's state.
-            (_, Some(NewerVersion { gate: Gate::Approval, tag, .. })) => {
+            (_, Some(GatedVersion { gate: Gate::Approval, tag, .. })) => {
                 format!("{tag} waits for an approval")
             }
-            (_, Some(NewerVersion { gate, tag, .. })) => {
+            (_, Some(GatedVersion { gate, tag, .. })) => {
                 let why = status.map(|status| words::why_it_waits(status, tag, options.now));
                 format!("{tag} {}: {}", words::describe_gate(Some(*gate)), why.unwrap_or_default())
             }
@@ -265,10 +264,7 @@ impl TargetRow {
         let (icon, state) = words::state(&summary, status);
         Self {
             urgency,
-            target: TargetId {
-                namespace: target.namespace().unwrap_or_default(),
-                name: target.name_any(),
-            },
+            target: NamespacedName::from_object(target),
             icon,
             next: next.filter(|next| *next != version),
             version,
@@ -288,7 +284,7 @@ impl TargetRow {
         };
         Self {
             urgency,
-            target: TargetId {
+            target: NamespacedName {
                 namespace: release.namespace().unwrap_or_default(),
                 name: release.spec.config.target_name.clone(),
             },

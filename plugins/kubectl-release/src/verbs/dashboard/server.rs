@@ -20,10 +20,9 @@ use super::{
     Dashboard,
     action::{Action, Confirmation},
     html::{Frame, render},
-    links::TargetId,
     live_page::LivePage,
 };
-use crate::Error;
+use crate::{Error, read::NamespacedName};
 
 const STYLE: &str = include_str!("../../../assets/style.css");
 const SCRIPT: &str = include_str!("../../../assets/live.js");
@@ -94,14 +93,14 @@ async fn add_slash(uri: Uri) -> Redirect {
 /// The query of a page's address. Without a target, the page lists all of them.
 #[derive(Deserialize)]
 struct PageQuery {
-    target: Option<TargetId>,
+    target: Option<NamespacedName>,
 }
 
 #[derive(Template)]
 #[template(path = "page.html")]
 struct PageTemplate {
     frame: Frame,
-    target: Option<TargetId>,
+    target: Option<NamespacedName>,
     namespace: Option<String>,
     /// The HTML that events replace.
     content: String,
@@ -113,7 +112,7 @@ async fn show_page(
 ) -> Response {
     let live_page = LivePage::open(dashboard.clone(), target.clone()).await;
 
-    let title = target.as_ref().map_or_else(|| "Targets".to_owned(), TargetId::to_string);
+    let title = target.as_ref().map_or_else(|| "Targets".to_owned(), NamespacedName::to_string);
     let frame = Frame::new(&dashboard, title);
     let namespace = dashboard.scope().map(str::to_owned);
     let html = live_page

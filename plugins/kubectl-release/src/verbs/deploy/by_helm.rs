@@ -69,11 +69,10 @@ async fn check(args: &DeployArgs, session: &mut Session<'_>) -> Result<Option<St
     };
 
     if let Some(outage) = target.snapshot.outage() {
-        return Err(stop(args, &format!("nobody would judge it, because {outage}"))
-            .with_hint(&outage.command)
-            .with_hint(
-                "to deploy without the operator, run the job's `helm upgrade` yourself, with --atomic",
-            ));
+        let why = format!("nobody would judge it, because {}", outage.description);
+        return Err(stop(args, &why).with_hint(&outage.command).with_hint(
+            "to deploy without the operator, run the job's `helm upgrade` yourself, with --atomic",
+        ));
     }
     Ok(remark)
 }

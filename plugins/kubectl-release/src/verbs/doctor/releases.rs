@@ -12,6 +12,7 @@ use crate::{
     facts::{
         doctor::{Check, Finding, Guards, Upgrade},
         helm::{
+            Record,
             chart::{self, ParsedManifest},
             record,
         },
@@ -73,7 +74,7 @@ impl<'a> HelmReleaseChecker<'a> {
         reported_uids: &BTreeSet<String>,
     ) -> Result<Vec<Finding>, Error> {
         let secrets = self.cluster.read_helm_records(namespace, name).await?;
-        let records = secrets.iter().map(record::decode).collect::<Result<Vec<_>, _>>();
+        let records = secrets.iter().map(record::decode).collect::<Result<Vec<Record>, _>>();
         let records = records.map_err(|error| {
             Error::other(format!("read a record of the Helm release {name}: {error}"))
         })?;

@@ -138,10 +138,7 @@ fn plan_lines(target: &Target) -> Vec<Line> {
     for line in helm_lines {
         lines.push(row("helm, then", line));
     }
-    if let Some(forecast) = forecasts
-        .iter()
-        .find(|forecast| !forecast.helm3.keeps_image() || !forecast.helm4.keeps_image())
-    {
+    if let Some(forecast) = forecasts.iter().find(|forecast| !forecast.is_kept_by_plain_helm()) {
         let text = format!(
             "set the chart's image to {} first, so that Helm keeps it",
             forecast.live_image

@@ -10,10 +10,7 @@ use crate::{
     facts::{
         outdated::{Advice, ImageUse, RegistryNeeds, Support},
         setup::{OperatorDeployment, applied::pipe_through_belay},
-        values::{
-            chart,
-            running::{RunningContainer, values_that_keep},
-        },
+        values::{chart, running::values_that_keep},
     },
     print::{Line, clean},
 };
@@ -121,13 +118,7 @@ impl<'a> Steps<'a> {
         if let Some(release) = &used.setup.helm_release
             && let Ok((record, chart)) = cluster.read_chart(release).await
         {
-            let running = RunningContainer {
-                kind: used.kind.as_str(),
-                workload: &used.name,
-                name: &used.container,
-                image: &used.image,
-            };
-            self.running_tags = values_that_keep(running, &chart, &chart::containers(&record));
+            self.running_tags = values_that_keep(used, &chart, &chart::containers(&record));
         }
     }
 

@@ -1,5 +1,6 @@
 //! Resolves a resource type from the command line through API discovery.
 
+use belay_engine::workload::WorkloadKind;
 use kube::{
     api::ApiResource,
     core::{
@@ -8,7 +9,7 @@ use kube::{
     },
 };
 
-use crate::{Cluster, Error, error::ErrorClass};
+use crate::{Cluster, Error, error::ErrorClass, read::api::workload_resource};
 
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,23 +63,19 @@ pub(crate) async fn discover(cluster: &Cluster, resource_type: &str) -> Result<S
 
 /// Resolves the built-in workload kinds without a request.
 fn workload_kind(resource_type: &str) -> Option<ServedKind> {
-    let (kind, plural) = match resource_type.to_ascii_lowercase().as_str() {
+    let kind = match resource_type.to_ascii_lowercase().as_str() {
         "deploy" | "deployment" | "deployments" | "deployment.apps" | "deployments.apps" => {
-            ("Deployment", "deployments")
+            WorkloadKind::Deployment
         }
         "sts" | "statefulset" | "statefulsets" | "statefulset.apps" | "statefulsets.apps" => {
-            ("StatefulSet", "statefulsets")
+            WorkloadKind::StatefulSet
         }
         "ds" | "daemonset" | "daemonsets" | "daemonset.apps" | "daemonsets.apps" => {
-            ("DaemonSet", "daemonsets")
+            WorkloadKind::DaemonSet
         }
         _ => return None,
     };
-    let gvk = GroupVersionKind::gvk("apps", "v1", kind);
-    Some(ServedKind {
-        resource: ApiResource::from_gvk_with_plural(&gvk, plural),
-        is_namespaced: true,
-    })
+    Some(ServedKind { resource: workload_resource(kind), is_namespaced: true })
 }
 
 /// Returns the first match in the API server's order of preference, with the core group first.

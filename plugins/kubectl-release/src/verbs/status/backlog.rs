@@ -16,21 +16,6 @@ use crate::{
     verbs::display::DisplayOptions,
 };
 
-/// A newer version that does not run.
-#[derive(PartialEq, Eq)]
-pub(crate) struct NewerVersion {
-    pub(crate) gate: Gate,
-    pub(crate) tag: String,
-    /// Names the tag, and says why the version waits.
-    pub(crate) message: String,
-}
-
-impl From<GatedVersion<'_>> for NewerVersion {
-    fn from(version: GatedVersion<'_>) -> Self {
-        Self { gate: version.gate, tag: version.tag.to_owned(), message: version.line }
-    }
-}
-
 /// Whether a version stays at this gate until a person acts.
 pub(crate) fn needs_person(gate: Gate) -> bool {
     matches!(gate.attention(), Attention::Requested | Attention::Needed)
@@ -90,20 +75,16 @@ pub(super) fn describe_incomplete_first_rollout(
 }
 
 /// Returns the newer versions that do not run. Those that wait for an approval come first.
-pub(crate) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) -> Vec<NewerVersion> {
+pub(crate) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) -> Vec<GatedVersion> {
     let Some(status) = listed.status() else { return Vec::new() };
     let prefix = prefix_of(&listed.target.value, options.prefix_flag.as_ref());
 
-    let mut versions: Vec<_> = versions_at_gates(status).map(NewerVersion::from).collect();
+    let mut versions: Vec<_> = versions_at_gates(status).collect();
     versions.sort_by_key(|version| version.gate.attention() != Attention::Requested);
-    if let Some(stuck) = StuckRelease::from_status(status)
-        && let Some(gated) = stuck.gated
-    {
-        versions.push(NewerVersion { gate: gated.gate, tag: gated.tag, message: stuck.line });
-    }
+    versions.extend(StuckRelease::from_status(status).and_then(|stuck| stuck.gated));
     // The list reads no Releases.
     let order = listed.live().map(|live| live.order([], &prefix)).unwrap_or_default();
-    versions.extend(outside_range(status, &order).map(NewerVersion::from));
+    versions.extend(outside_range(status, &order));
     versions
 }
 
@@ -113,7 +94,7 @@ pub(crate) fn waiting_version(
     listed: &ListedTarget,
     summary: &TargetSummary,
     options: &DisplayOptions,
-) -> Option<NewerVersion> {
+) -> Option<GatedVersion> {
     let first = newer_versions(listed, options).into_iter().next()?;
     let is_shown = match first.gate {
         // A migration counts as progress, but this version is the one that it runs for.

@@ -153,9 +153,9 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
         for version in newer_versions(listed, options) {
             if version.gate == Gate::Approval {
                 let approve = command(Suggestion::for_version(NextStep::Approve, &version.tag));
-                notes.push(format!("{heading} {}; run: {approve}", version.message));
+                notes.push(format!("{heading} {}; run: {approve}", version.line));
             } else if needs_person(version.gate) || in_table.as_ref() != Some(&version) {
-                notes.push(format!("{heading} {}", version.message));
+                notes.push(format!("{heading} {}", version.line));
             }
         }
         let first_rollout = describe_incomplete_first_rollout(listed, &summary);
@@ -223,7 +223,7 @@ pub(super) fn row_cells(
         _ => missing_cell(listed),
     };
     let message = match waiting {
-        Some(version) if !summary.is_bad() => version.message,
+        Some(version) if !summary.is_bad() => version.line,
         _ => summary.sentence(),
     };
 

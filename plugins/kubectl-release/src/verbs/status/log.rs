@@ -4,11 +4,10 @@ use belay_api::target::ProgressingReason;
 
 use super::{
     image::VersionChange,
-    tree,
     view::{TargetView, count_updated_replicas},
 };
 use crate::{
-    facts::summary::TargetSummary,
+    facts::{obstacle::TroubledPod, summary::TargetSummary},
     print::Line,
     verbs::display::{DisplayOptions, STATUS_WIDTH, format_rfc3339},
 };
@@ -66,11 +65,11 @@ fn describe_change(view: &TargetView<'_>) -> Option<String> {
 /// Describes the progress or the problem, without anything that changes merely with time.
 fn describe(view: &TargetView<'_>, summary: &TargetSummary) -> String {
     let mut text = describe_state(view, summary);
-    for pod in tree::troubled_pods(view) {
+    for pod in TroubledPod::find_all(view.snapshot) {
         if !text.is_empty() {
             text.push_str("; ");
         }
-        text.push_str(&pod.log_line());
+        text.push_str(&pod.line.log_line());
     }
     text
 }

@@ -26,16 +26,11 @@ struct TreeRow {
     info: String,
 }
 
-/// Returns the pods of the newest revision that have a problem.
-pub(super) fn troubled_pods(view: &TargetView<'_>) -> Vec<PodLine> {
-    TroubledPod::find_all(view.snapshot).into_iter().map(|pod| pod.line).collect()
-}
-
 /// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
 pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line> {
     let is_wanted = view.summary.progressing.is_some()
         || options.shows_all_revisions
-        || !troubled_pods(view).is_empty();
+        || !TroubledPod::find_all(view.snapshot).is_empty();
     if view.live.is_none() || !is_wanted {
         return Vec::new();
     }

@@ -52,15 +52,10 @@ impl PageInputs<'_> {
             };
         };
 
-        let icon = match cause.severity {
-            Severity::Busy => Icon::Busy,
-            Severity::Waiting => Icon::Idle,
-            Severity::Unclear => Icon::Warn,
-            Severity::Broken => Icon::Bad,
-        };
         let asks_for_approval =
             matches!(cause.origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. });
-        let heading = Badge::new(if asks_for_approval { Icon::Warn } else { icon }, heading(cause));
+        let icon = if asks_for_approval { Icon::Warn } else { cause.severity.icon() };
+        let heading = Badge::new(icon, heading(cause));
 
         let mut sentences = Vec::new();
         // The heading and the steps say all about an approval.

@@ -19,7 +19,6 @@ use self::{
 use super::{
     action::{Action, ActionVerb, Button},
     html::tone,
-    links::TargetId,
     permissions::Permissions,
     words,
 };
@@ -36,14 +35,14 @@ use crate::{
         summary::TargetSummary,
     },
     print::Icon,
-    read::{Snapshot, lease::Outage},
+    read::{NamespacedName, Snapshot, lease::Outage},
     verbs::{display::DisplayOptions, status::TargetView},
 };
 
 #[derive(Template)]
 #[template(path = "target.html")]
 pub(super) struct TargetPage {
-    target: TargetId,
+    target: NamespacedName,
     state: Badge,
     buttons: Vec<Button>,
     outages: Vec<Outage>,
@@ -140,8 +139,11 @@ impl TargetPage {
 }
 
 impl PageInputs<'_> {
-    fn target_id(&self) -> TargetId {
-        TargetId { namespace: self.snapshot.namespace.clone(), name: self.snapshot.name.clone() }
+    fn target_id(&self) -> NamespacedName {
+        NamespacedName {
+            namespace: self.snapshot.namespace.clone(),
+            name: self.snapshot.name.clone(),
+        }
     }
 
     fn view(&self) -> TargetView<'_> {

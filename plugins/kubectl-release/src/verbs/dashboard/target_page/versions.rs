@@ -58,7 +58,7 @@ impl PageInputs<'_> {
             let is_wanted = gate
                 .known()
                 .is_none_or(|gate| gate.step().is_some_and(|step| step > UpdateStep::Policy));
-            if !is_wanted && out_of_range != Some(&candidate.tag) {
+            if !is_wanted && out_of_range.as_ref() != Some(&candidate.tag) {
                 continue;
             }
 
