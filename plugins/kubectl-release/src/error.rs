@@ -95,6 +95,15 @@ impl Error {
         Self::new(ErrorClass::Other, message)
     }
 
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::new(ErrorClass::NotFound, message)
+    }
+
+    /// Like [`Self::not_found`], but printed as kubectl prints a missing object.
+    pub fn missing_object(message: impl Into<String>) -> Self {
+        Self::not_found(message).with_reason("NotFound")
+    }
+
     /// Converts an error response of the API server. `attempt` names the request, such as
     /// `get deployments.apps "web"`.
     pub fn from_status(attempt: &str, status: &Status) -> Self {

@@ -126,10 +126,7 @@ pub fn preview_rollback(
     prefix: AnnotationPrefix,
     request: &RollbackRequest<'_>,
 ) -> Result<RollbackPreview, RollbackPreviewError> {
-    let target = snapshot
-        .name
-        .parse::<TargetName>()
-        .map_err(|error| RollbackPreviewError::Unknown(error.to_string()))?;
+    let target = snapshot.name.parse::<TargetName>().map_err(RollbackPreviewError::unknown)?;
     let facts = engine_input(snapshot);
     let settings = Settings { prefix, ..Settings::default() };
 

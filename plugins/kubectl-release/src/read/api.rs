@@ -89,9 +89,8 @@ impl Cluster {
         &self,
         kind: &ApiResource,
         namespace: Option<&str>,
-        selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
-        self.list_as(kind, namespace, selecting(selector, None), Some).await
+        self.list_as(kind, namespace, ListParams::default(), Some).await
     }
 
     /// Lists a kind page by page, and keeps only what `convert` makes of each object. As JSON, a
@@ -209,7 +208,7 @@ fn is_not_served(error: &Error) -> bool {
 fn not_served_error(kind: &ApiResource) -> Error {
     let message =
         format!("the server does not serve {} in version {}", resource_name(kind), kind.version);
-    Error::new(ErrorClass::NotFound, message).with_reason(NOT_SERVED)
+    Error::not_found(message).with_reason(NOT_SERVED)
 }
 
 /// Deserializes an object into this version's type.

@@ -122,7 +122,8 @@ impl Cluster {
         depth: Depth,
         prefix: Option<&AnnotationPrefix>,
     ) -> Result<Fleet, Error> {
-        self.read_fleet_named(namespace, None, selector, depth, prefix).await
+        let fleet = self.read_fleet_named(namespace, None, selector, depth, prefix).await;
+        fleet.map_err(|error| self.explain_not_installed(error))
     }
 
     /// Reads the `changed` targets of a fleet again, and leaves the others as they are.
@@ -354,7 +355,7 @@ impl Cluster {
             let results: Result<Vec<_>, Error> = join_all(reads).await.into_iter().collect();
             results?.into_iter().flatten().collect()
         } else {
-            self.list_all(&resource, namespace, None).await?
+            self.list_all(&resource, namespace).await?
         };
 
         let keyed =

@@ -12,7 +12,7 @@ use super::{
     snapshot::SnapshotParts,
 };
 use crate::{
-    Cluster, Error, ErrorClass,
+    Cluster, Error,
     facts::{
         helm::record,
         values::{Installation, chart},
@@ -67,7 +67,7 @@ impl Cluster {
         let Some(secret) = secrets.last() else {
             let message = format!("there is no Helm release {release} in namespace {namespace}");
             let hint = self.flags.helm(format!("list -n {}", quote(namespace)));
-            return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
+            return Err(Error::not_found(message).with_hint(hint));
         };
 
         let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));

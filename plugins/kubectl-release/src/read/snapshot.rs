@@ -219,7 +219,7 @@ impl Snapshot {
         let Self { name, namespace, .. } = self;
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
-        let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
+        let error = Error::missing_object(message);
 
         if self.is_from_pipeline(Some(prefix)) {
             let cause = format!(
@@ -304,7 +304,7 @@ impl Cluster {
 }
 
 fn not_installed(cause: &str, flags: &ClusterFlags) -> Error {
-    Error::new(ErrorClass::NotFound, "Belay is not installed in this cluster")
+    Error::not_found("Belay is not installed in this cluster")
         .with_cause(cause)
         .with_hint(how_to_install(flags))
 }

@@ -259,18 +259,16 @@ impl Cluster {
         if let Some(workload) = annotated.pop() {
             if let Some(target) = &workload.target {
                 let kind = &workload.kind.kind;
-                let error =
-                    not_found(format!("the target of the {kind} {name} is called {target}"));
-                return Some(error.with_hint(
-                    self.flags.kubectl(format!("release status {target} -n {namespace}")),
-                ));
+                let message = format!("the target of the {kind} {name} is called {target}");
+                let hint = self.flags.kubectl(format!("release status {target} -n {namespace}"));
+                return Some(Error::missing_object(message).with_hint(hint));
             }
             let UnfollowedWorkload { message, fix, .. } =
                 workload.into_unfollowed(prefix, &self.flags);
-            return Some(not_found(message).with_hint(fix));
+            return Some(Error::missing_object(message).with_hint(fix));
         }
 
-        let not_followed = not_found(format!("Belay does not follow {name}"));
+        let not_followed = Error::missing_object(format!("Belay does not follow {name}"));
         if let Some(workload) = self.find_misplaced(Some(namespace), Some(name), prefix).await.pop()
         {
             return Some(not_followed.with_cause(workload.message).with_hint(workload.fix));
@@ -290,8 +288,4 @@ fn without_kind(target: &str) -> &str {
     let Some((prefix, name)) = target.split_once('.') else { return target };
     let is_kind = WorkloadKind::ALL.iter().any(|kind| kind.singular() == prefix);
     if is_kind { name } else { target }
-}
-
-fn not_found(message: String) -> Error {
-    Error::new(ErrorClass::NotFound, message).with_reason("NotFound")
 }

@@ -45,7 +45,7 @@ impl Cluster {
 
     /// Whether a RoleBinding in the namespace refers to this role.
     pub async fn has_binding(&self, namespace: &str, role: &str) -> Result<bool, Error> {
-        let bindings = self.list_all(&api_resource::<RoleBinding>(), Some(namespace), None).await?;
+        let bindings = self.list_all(&api_resource::<RoleBinding>(), Some(namespace)).await?;
         Ok(bindings.iter().any(|binding| binding.data["roleRef"]["name"] == role))
     }
 }

@@ -74,10 +74,26 @@ pub(super) fn handle_target_result(
     match result {
         Ok(Exit::Done) => {}
         Ok(code) => *exit = code,
-        Err(error) => {
-            session.out.print_notes(error.lines(session.global.verbosity()))?;
-            *exit = error.exit();
-        }
+        Err(error) => *exit = print_error(&error, session)?,
+    }
+    Ok(())
+}
+
+/// Prints an error after which the command goes on, and returns its exit code.
+pub(super) fn print_error(error: &Error, session: &mut Session<'_>) -> Result<Exit, Error> {
+    session.out.print_notes(error.lines(session.global.verbosity()))?;
+    Ok(error.exit())
+}
+
+/// Prints a line about a write, on standard error if the output is machine-readable.
+pub(super) fn print_outcome(
+    line: String,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    match change.output.machine_format() {
+        None => session.out.print_line(line)?,
+        Some(_) => session.out.print_note(line)?,
     }
     Ok(())
 }

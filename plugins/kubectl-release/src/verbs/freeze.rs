@@ -15,7 +15,7 @@ use kube::{
 use serde_json::{Map, json};
 
 use super::{
-    change::{patch_params, print_result, warn_of_outages},
+    change::{patch_params, print_error, print_result, warn_of_outages},
     identity,
 };
 use crate::{
@@ -36,12 +36,6 @@ pub(super) enum FreezeAction<'a> {
     Resume,
 }
 
-/// The result of writing a namespace's annotations.
-enum NamespaceWrite {
-    Changed(DynamicObject),
-    Unchanged(DynamicObject),
-}
-
 /// Freezes or resumes the session's namespace, or all that have a target. A failure in one
 /// namespace does not stop the rest.
 pub(super) async fn run(
@@ -57,10 +51,7 @@ pub(super) async fn run(
     let depth = if is_freeze { Depth::Target } else { Depth::Workload };
     let scope = cluster.scope(all_namespaces);
     let selector = None;
-    let fleet = cluster
-        .read_fleet(scope, selector, depth, prefix_flag.as_ref())
-        .await
-        .map_err(|error| cluster.explain_not_installed(error))?;
+    let fleet = cluster.read_fleet(scope, selector, depth, prefix_flag.as_ref()).await?;
     let prefixes = prefixes_in_use(&fleet, prefix_flag.as_ref());
 
     let mut namespaces = namespaces_in_scope(&fleet, scope);
@@ -100,14 +91,11 @@ pub(super) async fn run(
         )
         .await;
         match result {
-            Ok(write) => {
-                print_write(&write, action, change, session)?;
+            Ok((object, outcome)) => {
+                print_result(&object, outcome, change, session)?;
                 any_succeeded = true;
             }
-            Err(error) => {
-                session.out.print_notes(error.lines(session.global.verbosity()))?;
-                exit = error.exit();
-            }
+            Err(error) => exit = print_error(&error, session)?,
         }
     }
 
@@ -124,20 +112,6 @@ fn namespaces_in_scope(fleet: &Fleet, scope: Option<&str>) -> BTreeSet<String> {
     let targets = fleet.targets.iter().map(|listed| &listed.target.value);
     let with_target = targets.map(|target| target.namespace().unwrap_or_default());
     with_target.chain(scope.map(str::to_owned)).collect()
-}
-
-fn print_write(
-    write: &NamespaceWrite,
-    action: FreezeAction<'_>,
-    change: &ChangeArgs,
-    session: &mut Session<'_>,
-) -> Result<(), Error> {
-    let (object, outcome) = match (write, action) {
-        (NamespaceWrite::Changed(object), FreezeAction::Freeze { .. }) => (object, "held"),
-        (NamespaceWrite::Changed(object), FreezeAction::Resume) => (object, "resumed"),
-        (NamespaceWrite::Unchanged(object), _) => (object, "unchanged"),
-    };
-    print_result(object, outcome, change, session)
 }
 
 fn resume_hint(scope: Option<&str>, flags: &ClusterFlags) -> String {
@@ -214,6 +188,8 @@ async fn list_frozen_namespaces(
 
 /// Sets or removes a namespace's hold. `hold_record` is the value of `held-by`, and `None` for a
 /// resume. An existing freeze keeps its record of who set it, unless there is a new reason.
+///
+/// Returns the namespace, and the word for what has happened to it.
 async fn annotate_namespace(
     cluster: &Cluster,
     name: &str,
@@ -221,21 +197,24 @@ async fn annotate_namespace(
     action: FreezeAction<'_>,
     hold_record: Option<&str>,
     dry_run: DryRun,
-) -> Result<NamespaceWrite, Error> {
+) -> Result<(DynamicObject, &'static str), Error> {
     let api = cluster.api(&api_resource::<Namespace>(), None);
     let attempt = format!("annotate namespace {name}");
     let before = cluster.request(&attempt, api.get(name)).await?;
 
-    let value = if action == FreezeAction::Resume { None } else { Some(FROZEN) };
+    let (value, outcome) = match action {
+        FreezeAction::Freeze { .. } => (Some(FROZEN), "held"),
+        FreezeAction::Resume => (None, "resumed"),
+    };
     let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
     let has_new_reason = matches!(action, FreezeAction::Freeze { reason: Some(_) });
     let needs_write = has_new_reason
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
     if !needs_write {
-        return Ok(NamespaceWrite::Unchanged(before));
+        return Ok((before, "unchanged"));
     }
     if dry_run == DryRun::Client {
-        return Ok(NamespaceWrite::Changed(before));
+        return Ok((before, outcome));
     }
 
     let mut annotations = Map::new();
@@ -246,5 +225,5 @@ async fn annotate_namespace(
 
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
     let after = cluster.request(&attempt, api.patch(name, &patch_params(dry_run), &patch)).await?;
-    Ok(NamespaceWrite::Changed(after))
+    Ok((after, outcome))
 }

@@ -14,7 +14,6 @@ use super::{
 use crate::{
     Error, Session,
     cli::Verb,
-    error::ErrorClass,
     facts::history::image_tag,
     read::{
         SnapshotParts,
@@ -194,7 +193,7 @@ async fn resolve_target(text: &str, session: &mut Session<'_>) -> Result<String,
         let message = format!(
             "Belay does not follow {text}; the target {default_name} is another workload's"
         );
-        return Err(Error::new(ErrorClass::NotFound, message).with_reason("NotFound"));
+        return Err(Error::missing_object(message));
     }
     Ok(default_name)
 }

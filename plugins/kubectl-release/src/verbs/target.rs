@@ -54,16 +54,16 @@ impl Target {
     ) -> Result<Self, Error> {
         let cluster = session.cluster()?;
         let snapshot = cluster.read_snapshot(namespace, name, parts).await;
-        snapshot.required_target()?;
         Self::from_snapshot(cluster, snapshot, session).await
     }
 
-    /// Takes the target from a snapshot. It fails if the workload is missing or unreadable.
+    /// Takes the target from a snapshot. It fails if that or its workload is missing or unreadable.
     pub(super) async fn from_snapshot(
         cluster: Cluster,
         snapshot: Snapshot,
         session: &Session<'_>,
     ) -> Result<Self, Error> {
+        snapshot.required_target()?;
         let workload = match &snapshot.workload {
             Fact::Known(Some(workload)) => workload.clone(),
             Fact::Known(None) => {
@@ -116,8 +116,9 @@ impl Target {
         TargetRef { cluster: &self.cluster, snapshot: &self.snapshot }
     }
 
+    /// Formats a suggested command for this target.
     pub(super) fn command(&self, step: impl Into<Suggestion>) -> String {
-        self.to_ref().command(step)
+        self.snapshot.command(step)
     }
 
     /// Says so if the namespace is not in `writeNamespaces`.
@@ -205,11 +206,6 @@ pub(super) struct TargetRef<'a> {
 }
 
 impl TargetRef<'_> {
-    /// Formats a suggested command for this target.
-    pub(super) fn command(self, step: impl Into<Suggestion>) -> String {
-        self.snapshot.command(step)
-    }
-
     /// Returns the next steps of a reason, as commands for this target.
     pub(super) fn suggested_commands(self, explanation: Explanation) -> Vec<String> {
         explanation.commands_for(&self.snapshot.placeholders())

@@ -54,14 +54,14 @@ pub(super) fn to_observed(
     let object = match &snapshot.workload {
         Fact::Known(Some(object)) => object,
         Fact::Known(None) => {
-            return Err(RollbackPreviewError::Unknown("the workload is gone".to_owned()));
+            return Err(RollbackPreviewError::unknown("the workload is gone"));
         }
-        Fact::Unknown(why) => return Err(RollbackPreviewError::Unknown(why.describe().to_owned())),
+        Fact::Unknown(why) => return Err(RollbackPreviewError::unknown(why.describe())),
     };
     let releases = snapshot
         .releases
         .as_result()
-        .map_err(|why| RollbackPreviewError::Unknown(why.describe().to_owned()))?;
+        .map_err(|why| RollbackPreviewError::unknown(why.describe()))?;
 
     let release_key = prefix.key(AnnotationKey::Release);
     let facts = WorkloadFacts::from_object(&parse_workload(object), &release_key);

@@ -89,7 +89,7 @@ fn plan_member(
     let observed = engine_input::to_observed(snapshot, members, prefix, now)?;
     let Route { preview, from, to } = choose_route(snapshot, request.to, |release| {
         foresee_rollback(&observed, &settings, now, release, request.force)
-            .map_err(|error| RollbackPreviewError::Unknown(error.to_string()))
+            .map_err(RollbackPreviewError::unknown)
     })?;
 
     let containers = followed_containers(snapshot, live, prefix);

@@ -1,5 +1,7 @@
 //! What a rollback would do, or why there can be none.
 
+use std::fmt::Display;
+
 use belay_api::reasons::Rejection;
 
 /// What a rollback would do.
@@ -41,6 +43,10 @@ pub enum RollbackPreviewError {
 }
 
 impl RollbackPreviewError {
+    pub fn unknown(why: impl Display) -> Self {
+        Self::Unknown(why.to_string())
+    }
+
     /// Whether the target has no Release that the rollback could go to.
     pub fn lacks_release(&self) -> bool {
         matches!(

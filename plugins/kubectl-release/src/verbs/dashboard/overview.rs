@@ -57,8 +57,7 @@ impl OverviewData {
         if let Some(changed) = changed {
             cluster.update_fleet(fleet, changed, selector, Depth::Target, prefix).await?;
         } else {
-            let read = cluster.read_fleet(scope, selector, Depth::Target, prefix).await;
-            *fleet = read.map_err(|error| cluster.explain_not_installed(error))?;
+            *fleet = cluster.read_fleet(scope, selector, Depth::Target, prefix).await?;
         }
         if changed.is_none() || changes.is_some_and(|changes| changes.has_others) {
             let prefix = prefix.cloned().unwrap_or_default();

@@ -51,10 +51,9 @@ async fn check(args: &DeployArgs, session: &mut Session<'_>) -> Result<Option<St
         return Ok(Some(format!("Belay follows no workload as {} at present", args.name)));
     }
 
-    snapshot.required_target()?;
     let target = Target::from_snapshot(cluster, snapshot, session).await?;
     target.snapshot.require_members()?;
-    let members = members_of(&target.snapshot, &target, session);
+    let members = members_of(&target.snapshot, &target, session.out.now());
     check_migration(&target, members, args)?;
     check_holds(&target, members, args)?;
 
@@ -155,7 +154,7 @@ async fn wait(
 
     let target = Target::read(&args.name, parts, session).await?;
     target.snapshot.require_members()?;
-    let members = members_of(&target.snapshot, &target, session);
+    let members = members_of(&target.snapshot, &target, session.out.now());
     let awaited = Awaited { version: &args.tag, image_tag: &args.tag, request: None };
     for member in members.all {
         if let HelmForecast::Unjudged(why) = members.preview_for_helm(member, &args.tag) {

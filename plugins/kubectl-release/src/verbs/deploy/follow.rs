@@ -22,7 +22,7 @@ use crate::{
         summary::TargetSummary,
     },
     read::Snapshot,
-    verbs::{display::format_rfc3339, target::Target},
+    verbs::{change::print_outcome, display::format_rfc3339, target::Target},
 };
 
 /// The wait for an answer outlasts the request a little, so that none can come afterwards.
@@ -75,7 +75,7 @@ pub(super) async fn until_answered(
     };
 
     while let Some(snapshot) = readings.next().await {
-        let members = members_of(&snapshot, target, session);
+        let members = members_of(&snapshot, target, session.out.now());
         let copies = members
             .all
             .iter()
@@ -148,7 +148,7 @@ pub(super) async fn until_healthy(
     let mut last_state = String::new();
     let mut displaced_since = None;
     while let Some(snapshot) = readings.next().await {
-        let members = members_of(&snapshot, target, session);
+        let members = members_of(&snapshot, target, session.out.now());
         let Some((progress, member)) = members.progress(awaited) else { continue };
         if progress != DeployProgress::Displaced {
             displaced_since = None;
@@ -230,15 +230,7 @@ fn print_state(
     args: &DeployArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let line = format!(
-        "{} {}/{} {state}",
-        format_rfc3339(session.out.now()),
-        member.namespace,
-        member.name
-    );
-    match args.change.output.machine_format() {
-        None => session.out.print_line(line)?,
-        Some(_) => session.out.print_note(line)?,
-    }
+    let time = format_rfc3339(session.out.now());
+    print_outcome(format!("{time} {} {state}", member.qualified_name()), &args.change, session)?;
     Ok(session.out.flush()?)
 }

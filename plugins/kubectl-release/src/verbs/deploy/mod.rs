@@ -73,7 +73,7 @@ async fn attempt(
     }
     target.snapshot.require_members()?;
 
-    let members = members_of(&target.snapshot, target, session);
+    let members = members_of(&target.snapshot, target, session.out.now());
     let refused = |refusal| refusal::to_error(&refusal, target, args, members.now);
     let forecasts = members.all.iter().map(|member| members.preview(member, &args.tag));
     let forecasts: Vec<DeployForecast> = forecasts.collect::<Result<_, _>>().map_err(refused)?;
@@ -131,15 +131,7 @@ async fn attempt(
 }
 
 /// The members in a snapshot of the target.
-fn members_of<'s>(
-    snapshot: &'s Snapshot,
-    target: &'s Target,
-    session: &Session<'_>,
-) -> Members<'s> {
-    members_at(snapshot, target, session.out.now())
-}
-
-fn members_at<'s>(snapshot: &'s Snapshot, target: &'s Target, now: Timestamp) -> Members<'s> {
+fn members_of<'s>(snapshot: &'s Snapshot, target: &'s Target, now: Timestamp) -> Members<'s> {
     let is_frozen = target.snapshot.is_frozen;
     Members { all: &snapshot.members, is_frozen, prefix: &target.prefix, now }
 }

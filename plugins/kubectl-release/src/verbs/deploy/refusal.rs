@@ -7,7 +7,7 @@ use belay_engine::{
 };
 use jiff::Timestamp;
 
-use super::{args::DeployArgs, members_at};
+use super::{args::DeployArgs, members_of};
 use crate::{
     Error,
     facts::{
@@ -30,7 +30,7 @@ pub(super) fn to_error(
                 vec![format!("to deploy it all the same: {}", forced_command(target, args))];
             // After `--force`, the hold would stop the next job too.
             if target.live.is_in_manual_mode(&target.prefix) {
-                let members = members_at(&target.snapshot, target, now);
+                let members = members_of(&target.snapshot, target, now);
                 let steps = steps_to_end_holds(members);
                 hints.extend(steps.map(|steps| format!("to let every job deploy again: {steps}")));
             }

@@ -67,7 +67,7 @@ pub(super) async fn send(
     args: &DeployArgs,
     session: &Session<'_>,
 ) -> Result<Option<Accepted>, Error> {
-    let members = members_of(&target.snapshot, target, session);
+    let members = members_of(&target.snapshot, target, session.out.now());
     let Some(first) = members.first() else { return Ok(None) };
     let others = || members.all.iter().filter(|member| member.name != first.name);
 

@@ -32,7 +32,6 @@ pub(super) async fn read_target(
         return Target::read(&args.name, parts, session).await;
     }
 
-    snapshot.required_target()?;
     Target::from_snapshot(cluster, snapshot, session).await
 }
 
@@ -41,7 +40,7 @@ pub(super) async fn read_target(
 pub(super) async fn await_answer(target: &Target, wish: Wish<'_>, session: &Session<'_>) -> bool {
     let mut readings = Readings::new(&target.cluster, &target.snapshot, WAIT_FOR_ANSWER);
     while let Some(snapshot) = readings.next().await {
-        if members_of(&snapshot, target, session).turn(wish) != Turn::AwaitAnswer {
+        if members_of(&snapshot, target, session.out.now()).turn(wish) != Turn::AwaitAnswer {
             return true;
         }
     }
@@ -62,7 +61,8 @@ pub(super) async fn await_update(
     let timeout = deadline.saturating_duration_since(Instant::now());
     let mut readings = Readings::new(&target.cluster, &target.snapshot, timeout);
     while let Some(snapshot) = readings.next().await {
-        if !matches!(members_of(&snapshot, target, session).turn(wish), Turn::AwaitUpdate(_)) {
+        let members = members_of(&snapshot, target, session.out.now());
+        if !matches!(members.turn(wish), Turn::AwaitUpdate(_)) {
             return Ok(());
         }
     }

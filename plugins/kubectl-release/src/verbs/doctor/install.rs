@@ -38,6 +38,10 @@ pub(super) struct InstallationReport {
     pub(super) server_version: Fact<String>,
 }
 
+fn passed(check: Check, message: String) -> Finding {
+    Finding::new(check, Level::Ok, NO_OBJECT, message)
+}
+
 fn warning(check: Check, message: impl Into<String>) -> Finding {
     Finding::new(check, Level::Warning, NO_OBJECT, message)
 }
@@ -115,12 +119,7 @@ async fn check_served(cluster: &Cluster) -> Finding {
     if !unknown.is_empty() {
         return warning(Check::Served, unknown.join("; "));
     }
-    Finding::new(
-        Check::Served,
-        Level::Ok,
-        NO_OBJECT,
-        format!("the CRDs are installed, and serve {VERSION}"),
-    )
+    passed(Check::Served, format!("the CRDs are installed, and serve {VERSION}"))
 }
 
 /// Checks that no CRD is older than this plugin.
@@ -157,10 +156,7 @@ async fn check_schemas(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<F
         // The check for served kinds has already reported these.
         Some(UnknownReason::Failed(_) | UnknownReason::NotServed(_)) => None,
         Some(why) => Some(Finding::unread(Check::Schema, "schemas of the CRDs", &why)),
-        None => {
-            let message = format!("the CRDs have schema {SCHEMA_VERSION}");
-            Some(Finding::new(Check::Schema, Level::Ok, NO_OBJECT, message))
-        }
+        None => Some(passed(Check::Schema, format!("the CRDs have schema {SCHEMA_VERSION}"))),
     }
 }
 
@@ -190,7 +186,7 @@ fn check_readiness(operator: &Deployment, flags: &ClusterFlags) -> Finding {
     let ready = operator.status.ready_replicas;
     let message = format!("operator {namespace}/{name} {ready}/{wanted} ready");
     if ready > 0 {
-        return Finding::new(Check::Operator, Level::Ok, NO_OBJECT, message);
+        return passed(Check::Operator, message);
     }
 
     let fix = if wanted == 0 {
@@ -273,10 +269,5 @@ async fn check_permissions(cluster: &Cluster, namespace: Option<&str>) -> Findin
         let message = format!("you may not: {actions} ({scope}): parts of answers will be unknown");
         return warning(Check::Permissions, message);
     }
-    Finding::new(
-        Check::Permissions,
-        Level::Ok,
-        NO_OBJECT,
-        format!("you may run every command ({scope})"),
-    )
+    passed(Check::Permissions, format!("you may run every command ({scope})"))
 }

@@ -8,7 +8,6 @@ use futures::{StreamExt as _, stream};
 use super::{NO_OBJECT, args::DoctorArgs, targets::CheckedTargets};
 use crate::{
     Cluster, Error,
-    error::ErrorClass,
     facts::{
         doctor::{Check, Finding, Guards, Upgrade},
         helm::{
@@ -83,7 +82,7 @@ impl<'a> HelmReleaseChecker<'a> {
         let Some(newest) = records.first().filter(|record| record.status != "uninstalled") else {
             let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
             let hint = self.cluster.flags.helm(format!("list -n {}", quote(namespace)));
-            return Err(Error::new(ErrorClass::NotFound, message).with_hint(hint));
+            return Err(Error::not_found(message).with_hint(hint));
         };
 
         let ParsedManifest { objects, errors } = chart::parse_manifest(&newest.manifest);

@@ -16,7 +16,6 @@ use kube::{
 use super::{NO_OBJECT, args::DoctorArgs, install::InstallationReport};
 use crate::{
     Cluster, Error,
-    error::ErrorClass,
     facts::{
         doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
         summary::TargetSummary,
@@ -114,7 +113,7 @@ async fn explain_missing_target(
     if workloads.is_empty() {
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
-        return Err(Error::new(ErrorClass::NotFound, message).with_reason("NotFound"));
+        return Err(Error::missing_object(message));
     }
 
     let findings = workloads.into_iter().map(unsupported_finding).collect();

@@ -12,7 +12,6 @@ use similar::{ChangeTag, TextDiff};
 use super::args::HistoryArgs;
 use crate::{
     Error, Exit, Session,
-    error::ErrorClass,
     facts::{
         changes::{HASH_LABEL, has_images},
         history::HistoryEntry,
@@ -93,7 +92,7 @@ fn index_of(argument: &str, entries: &[HistoryEntry]) -> Result<usize, Error> {
     });
     index.ok_or_else(|| {
         let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
-        Error::new(ErrorClass::NotFound, format!("no Release {argument:?}"))
+        Error::not_found(format!("no Release {argument:?}"))
             .with_hint(format!("known: {}", names.join(", ")))
     })
 }

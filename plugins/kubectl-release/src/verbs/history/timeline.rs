@@ -46,7 +46,7 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         list_and_parse::<Rollback>(&cluster, scope),
     );
 
-    let fleet = fleet.map_err(|error| cluster.explain_not_installed(error))?;
+    let fleet = fleet?;
     let releases = releases?;
     let rollbacks = rollbacks?;
     let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;

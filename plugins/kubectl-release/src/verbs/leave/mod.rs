@@ -12,7 +12,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 
 use self::patch::{annotation_keys, build_patch};
 use super::{
-    change::print_result,
+    change::{print_error, print_result},
     plan::{Prompt, confirm_plan, row},
     target::Target,
 };
@@ -70,10 +70,7 @@ pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<E
         match Box::pin(leave_target(target, args.change.dry_run, session)).await {
             Ok(object) => print_result(&object, "left", &args.change, session)?,
             Err(error) if is_only_target => return Err(error),
-            Err(error) => {
-                session.out.print_notes(error.lines(session.global.verbosity()))?;
-                exit = error.exit();
-            }
+            Err(error) => exit = print_error(&error, session)?,
         }
     }
     Ok(exit)

@@ -12,7 +12,7 @@ mod terminal;
 pub use self::args::OutdatedArgs;
 use self::{args::read_proxy, report::Row, steps::Steps};
 use crate::{
-    Console, Error, ErrorClass, Exit, Session,
+    Console, Error, Exit, Session,
     connect::Cluster,
     facts::outdated::ImageUse,
     read::registries::{Deadline, DockerConfig, Registries},
@@ -171,8 +171,7 @@ fn keep_named(uses: &mut Vec<ImageUse>, name: &str, cluster: &Cluster) -> Result
 
     let Some(first) = uses.first() else {
         let message = format!("found no workload {name} in namespace {}", cluster.namespace);
-        return Err(Error::new(ErrorClass::NotFound, message)
-            .with_hint(cluster.kubectl("release outdated")));
+        return Err(Error::not_found(message).with_hint(cluster.kubectl("release outdated")));
     };
     match uses.iter().find(|other| other.kind != first.kind) {
         Some(other) => Err(Error::usage(format!(

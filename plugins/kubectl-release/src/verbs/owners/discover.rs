@@ -9,7 +9,7 @@ use kube::{
     },
 };
 
-use crate::{Cluster, Error, error::ErrorClass, read::api::workload_resource};
+use crate::{Cluster, Error, read::api::workload_resource};
 
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,11 +53,8 @@ pub(crate) async fn discover(cluster: &Cluster, resource_type: &str) -> Result<S
     let groups = groups?;
     let core = core?;
     find_kind(resource_type, &[&core, &groups]).ok_or_else(|| {
-        Error::new(
-            ErrorClass::NotFound,
-            format!("the server does not have a resource type \"{resource_type}\""),
-        )
-        .with_hint(cluster.flags.kubectl("api-resources"))
+        Error::not_found(format!("the server does not have a resource type \"{resource_type}\""))
+            .with_hint(cluster.flags.kubectl("api-resources"))
     })
 }
 

@@ -16,7 +16,6 @@ use super::{
 };
 use crate::{
     Error, Session,
-    error::ErrorClass,
     read::{
         api::{api_resource, resource_name},
         helm_release::AutoscalerCache,
@@ -118,7 +117,7 @@ async fn load_live(words: &[String], session: &mut Session<'_>) -> Result<OwnedO
     let scope = if kind.is_namespaced { Some(namespace) } else { None };
     let Some(object) = cluster.get(&kind.resource, scope, name).await? else {
         let message = format!("{} \"{name}\" not found", resource_name(&kind.resource));
-        let error = Error::new(ErrorClass::NotFound, message).with_reason("NotFound");
+        let error = Error::missing_object(message);
         return Err(match given_kind {
             Some(_) => error,
             None => error.with_hint("name an object of another kind as KIND/NAME"),

@@ -34,7 +34,7 @@ pub(super) async fn follow(
 
     let message = format!("rollback.belay.dev/{name} has not ended within {}s", timeout.as_secs());
     Err(Error::new(ErrorClass::Timeout, message)
-        .with_hint(format!("it goes on: {}", target.command(NextStep::Watch))))
+        .with_hint(format!("it goes on: {}", target.snapshot.command(NextStep::Watch))))
 }
 
 async fn watch(
@@ -63,10 +63,7 @@ async fn watch(
         // The watch reports `None` while the object does not exist.
         let Some(rollback) = rollback else {
             if has_existed {
-                return Err(Error::new(
-                    ErrorClass::NotFound,
-                    format!("the Rollback {name} was deleted"),
-                ));
+                return Err(Error::not_found(format!("the Rollback {name} was deleted")));
             }
             continue;
         };

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use self::{args::RollbackArgs, create::StartedRollback};
 use super::{
-    change::{dry_run_suffix, handle_target_result, print_result, warn_of_outages},
+    change::{dry_run_suffix, handle_target_result, print_outcome, print_result, warn_of_outages},
     plan::{Prompt, confirm_plan, row},
     target::{Target, TargetRef},
     unchanged,
@@ -92,7 +92,7 @@ async fn roll_back_several(
         // This target already follows another member's Rollback. A Rollback of its own could take
         // the whole group back by a second version.
         if members_going_back.contains(name) {
-            print_outcome(format!("{name} goes back with its group"), args, session)?;
+            print_outcome(format!("{name} goes back with its group"), &args.change, session)?;
             continue;
         }
         let result =
@@ -139,7 +139,7 @@ async fn roll_back(
                 .await;
         }
         Err(RollbackPreviewError::Unchanged(tag)) => {
-            print_outcome(unchanged::describe(&target, &tag).await, args, session)?;
+            print_outcome(unchanged::describe(&target, &tag).await, &args.change, session)?;
             if args.hold {
                 hold_at(&target, &tag, args, session).await?;
             }
@@ -193,8 +193,7 @@ async fn carry_out(
             ))
         })?;
     }
-    wait_or_print_hint(target.to_ref(), &started, &target.command(NextStep::Watch), args, session)
-        .await
+    wait_or_print_hint(target.to_ref(), &started, NextStep::Watch, args, session).await
 }
 
 /// Tells somebody who may not create a Rollback how to go back with kubectl alone. `rollout undo`
@@ -260,7 +259,7 @@ async fn roll_back_pipeline(
     let plan = match pipeline::preview_rollback(target.snapshot, prefix, request) {
         Ok(plan) => plan,
         Err(RollbackPreviewError::Unchanged(tag)) => {
-            print_outcome(unchanged::already_runs(name, &tag), &args, session)?;
+            print_outcome(unchanged::already_runs(name, &tag), &args.change, session)?;
             return Ok(Exit::Done);
         }
         Err(error) => return Err(plan_error(target, error)),
@@ -279,15 +278,14 @@ async fn roll_back_pipeline(
 
     let started = create::create(target, &plan, &args, session).await?;
     print_started(&started, &args, session)?;
-    let status_command = target.command(NextStep::Status);
-    wait_or_print_hint(target, &started, &status_command, &args, session).await
+    wait_or_print_hint(target, &started, NextStep::Status, &args, session).await
 }
 
-/// Waits for the Rollback if `--wait` is given. Otherwise suggests `status_command`.
+/// Waits for the Rollback if `--wait` is given. Otherwise suggests `status_step`.
 async fn wait_or_print_hint(
     target: TargetRef<'_>,
     started: &StartedRollback,
-    status_command: &str,
+    status_step: NextStep,
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -299,21 +297,8 @@ async fn wait_or_print_hint(
         return follow::follow(target, &started.name, timeout, session).await;
     }
 
-    session.out.print_note(format!("hint: {status_command}"))?;
+    session.out.print_note(format!("hint: {}", target.snapshot.command(status_step)))?;
     Ok(Exit::Done)
-}
-
-/// Prints a result line, on standard error if the output is machine-readable.
-fn print_outcome(
-    line: String,
-    args: &RollbackArgs,
-    session: &mut Session<'_>,
-) -> Result<(), Error> {
-    match args.change.output.machine_format() {
-        None => session.out.print_line(line)?,
-        Some(_) => session.out.print_note(line)?,
-    }
-    Ok(())
 }
 
 fn plan_error(target: TargetRef<'_>, failure: RollbackPreviewError) -> Error {
@@ -355,5 +340,5 @@ async fn hold_at(
     target.set_hold(tag, args.reason.as_deref(), args.change.dry_run, session).await?;
     let line =
         format!("{} held at {tag}{}", target.live.resource, dry_run_suffix(args.change.dry_run));
-    print_outcome(line, args, session)
+    print_outcome(line, &args.change, session)
 }

@@ -100,9 +100,7 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let prefix = session.global.annotation_prefix.clone();
 
     let mut fleet = Fleet::default();
-    list::read(&cluster, args, prefix.as_ref(), &mut fleet, None)
-        .await
-        .map_err(|error| cluster.explain_not_installed(error))?;
+    list::read(&cluster, args, prefix.as_ref(), &mut fleet, None).await?;
     session.out.print_notes(cluster.check_operators(&mut fleet).await)?;
     // Check this before selecting, because a selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();

@@ -164,7 +164,7 @@ fn update_snapshot(
         Fact::Known(Some(_)) => {}
         Fact::Known(None) => {
             let message = format!("{} was deleted", later.qualified_name());
-            return Err(Error::new(ErrorClass::NotFound, message));
+            return Err(Error::not_found(message));
         }
         // Keep the last snapshot until a read succeeds again.
         Fact::Unknown(_) => {

@@ -40,9 +40,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let prefix = session.global.annotation_prefix.clone();
     let mut last_read = Instant::now();
     let mut latest = Fleet::default();
-    list::read(&cluster, args, prefix.as_ref(), &mut latest, None)
-        .await
-        .map_err(|error| cluster.explain_not_installed(error))?;
+    list::read(&cluster, args, prefix.as_ref(), &mut latest, None).await?;
     let outage_notes = cluster.check_operators(&mut latest).await;
     printer.print(&latest, outage_notes, scope, args, session)?;
 
