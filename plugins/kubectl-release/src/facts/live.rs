@@ -164,14 +164,10 @@ impl LiveWorkload {
         Order::new(releases, prefix, self.tag_pattern(prefix))
     }
 
-    /// Returns the value of the workload's `hold`, unless that is `false`, which holds nothing.
-    pub fn hold(&self, prefix: &AnnotationPrefix) -> Option<&str> {
-        self.annotation(prefix, AnnotationKey::Hold).filter(|hold| stops_updates(hold))
-    }
-
-    /// Whether the workload itself is on hold. A freeze of its namespace does not count.
+    /// Whether the workload itself is on hold. A freeze of its namespace does not count, and the
+    /// value `false` holds nothing.
     pub fn is_held(&self, prefix: &AnnotationPrefix) -> bool {
-        self.hold(prefix).is_some()
+        self.annotation(prefix, AnnotationKey::Hold).is_some_and(stops_updates)
     }
 
     /// Returns who set the workload's hold, if that is recorded.

@@ -30,13 +30,15 @@ use crate::read::{Snapshot, slim::ReplicaSet};
 
 /// Returns the best candidate that the target's settings do not rule out.
 pub fn selected_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {
-    status.candidates.iter().find(|candidate| {
-        // A gate that only a newer operator knows does not count as ruling a candidate out. A gate
-        // without a step does, because its candidate would not be an update anyway.
-        candidate
-            .known_gate()
-            .is_none_or(|gate| gate.step().is_some_and(|step| step > UpdateStep::Policy))
-    })
+    status.candidates.iter().find(|candidate| is_eligible(candidate))
+}
+
+/// Whether a candidate would be an update, and the target's settings do not rule it out.
+pub fn is_eligible(candidate: &CandidateStatus) -> bool {
+    // A gate that only a newer operator knows does not count as ruling a candidate out. A gate
+    // without a step does, because its candidate would not be an update anyway.
+    let Some(gate) = candidate.known_gate() else { return true };
+    gate.step().is_some_and(|step| step > UpdateStep::Policy)
 }
 
 /// A newer release that needs attention.

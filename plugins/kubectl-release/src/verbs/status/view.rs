@@ -16,8 +16,8 @@ use crate::{
 /// A snapshot, with the derived values that all lines share.
 pub(crate) struct TargetView<'s> {
     pub(super) snapshot: &'s Snapshot,
-    pub(super) summary: TargetSummary,
-    pub(super) live: Option<LiveWorkload>,
+    pub(crate) summary: TargetSummary,
+    pub(crate) live: Option<LiveWorkload>,
     pub(super) status: TargetStatus,
     pub(super) prefix: AnnotationPrefix,
 }
@@ -45,7 +45,7 @@ impl<'s> TargetView<'s> {
         self.snapshot.releases.values().collect()
     }
 
-    pub(super) fn order(&self) -> Order {
+    pub(crate) fn order(&self) -> Order {
         self.live.as_ref().map(|live| live.order(self.releases(), &self.prefix)).unwrap_or_default()
     }
 
@@ -54,7 +54,7 @@ impl<'s> TargetView<'s> {
     }
 
     /// Returns the operator's report that somebody has put an older image back, if there is one.
-    pub(super) fn reverted(&self) -> Option<Reverted> {
+    pub(crate) fn reverted(&self) -> Option<Reverted> {
         Reverted::from_status(&self.snapshot.name, &self.status)
     }
 
@@ -63,7 +63,7 @@ impl<'s> TargetView<'s> {
         !self.summary.is_bad() && self.summary.progressing.is_none()
     }
 
-    pub(super) fn annotation(&self, key: AnnotationKey) -> Option<&str> {
+    pub(crate) fn annotation(&self, key: AnnotationKey) -> Option<&str> {
         self.live.as_ref()?.annotation(&self.prefix, key)
     }
 }

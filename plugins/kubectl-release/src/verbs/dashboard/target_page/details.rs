@@ -51,7 +51,7 @@ impl PageInputs<'_> {
             ));
         }
 
-        if let Some(live) = &self.live {
+        if let Some(live) = &self.view.live {
             let value = if live.has_replicas() {
                 format!("{} of {} available", live.replicas.available, live.replicas.wanted)
             } else {
@@ -60,11 +60,12 @@ impl PageInputs<'_> {
             details.push(KeyFact::new("Workload", value, live.resource.clone()));
         }
 
-        if self.annotation(AnnotationKey::Mode) == Some(Mode::MANUAL) {
+        if self.view.annotation(AnnotationKey::Mode) == Some(Mode::MANUAL) {
             let note = "only a person or a CI job names a version".to_owned();
             details.push(KeyFact::new("Source", "manual mode".to_owned(), note));
-        } else if let Some(repository) = self.annotation(AnnotationKey::Repo) {
-            let range = self.annotation(AnnotationKey::Range).map(|range| format!("range {range}"));
+        } else if let Some(repository) = self.view.annotation(AnnotationKey::Repo) {
+            let range =
+                self.view.annotation(AnnotationKey::Range).map(|range| format!("range {range}"));
             let source = Source::describe(repository);
             details.push(KeyFact::new("Source", source, range.unwrap_or_default()));
         }

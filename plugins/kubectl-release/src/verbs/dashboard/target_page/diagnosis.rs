@@ -4,10 +4,7 @@ use belay_api::target::Gate;
 
 use super::{Badge, PageInputs};
 use crate::{
-    facts::{
-        diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
-        obstacle::Reverted,
-    },
+    facts::diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
     print::Icon,
     verbs::dashboard::words::{describe_gate, describe_progress, describe_state, sentence},
 };
@@ -70,8 +67,6 @@ impl PageInputs<'_> {
     pub(super) fn remarks(&self, diagnosis: &Diagnosis) -> Vec<Badge> {
         let snapshot = self.snapshot;
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
-        let reverted =
-            snapshot.status().and_then(|status| Reverted::from_status(&snapshot.name, status));
 
         let mut warnings = Vec::new();
         if origin != Some(&CauseOrigin::Rollback) {
@@ -81,10 +76,10 @@ impl PageInputs<'_> {
             let unclear = diagnosis.stuck_release.iter().filter(|stuck| stuck.gated.is_none());
             warnings.extend(unclear.map(|stuck| stuck.line.clone()));
         }
-        warnings.extend(reverted.map(|reverted| reverted.line));
+        warnings.extend(self.view.reverted().map(|reverted| reverted.line));
         warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));
         warnings.extend(snapshot.left_behind.iter().map(ToString::to_string));
-        warnings.extend(self.view().stale_note());
+        warnings.extend(self.view.stale_note());
 
         let mut remarks: Vec<_> =
             warnings.into_iter().map(|text| Badge::new(Icon::Warn, text)).collect();

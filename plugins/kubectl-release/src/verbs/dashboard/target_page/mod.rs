@@ -9,7 +9,7 @@ mod pods;
 mod versions;
 
 use askama::Template;
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::StalledReason};
+use belay_api::{AnnotationPrefix, target::StalledReason};
 use belay_engine::annotations::Source;
 
 use self::{
@@ -29,10 +29,9 @@ use crate::{
         diagnosis::Diagnosis,
         explanation::{can_roll_back, lacks_driver},
         last_lines::LastLines,
-        live::{LiveContainer, LiveWorkload},
+        live::LiveContainer,
         pipeline,
         plan::Destination,
-        summary::TargetSummary,
     },
     print::Icon,
     read::{NamespacedName, Snapshot, lease::Outage},
@@ -84,7 +83,8 @@ impl From<&automation::Row> for Badge {
 struct PageInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: AnnotationPrefix,
-    live: Option<LiveWorkload>,
+    /// What `status` derives from the same snapshot.
+    view: TargetView<'a>,
     permissions: Permissions,
     options: &'a DisplayOptions,
 }
@@ -96,8 +96,8 @@ impl TargetPage {
         options: &DisplayOptions,
     ) -> Self {
         let prefix = snapshot.prefix(options.prefix_flag.as_ref());
-        let live = snapshot.live(&prefix);
-        let inputs = PageInputs { snapshot, prefix, live, permissions, options };
+        let view = TargetView::new(snapshot, Some(&prefix));
+        let inputs = PageInputs { snapshot, prefix, view, permissions, options };
 
         let mut page = Self {
             target: inputs.target_id(),
@@ -146,22 +146,14 @@ impl PageInputs<'_> {
         }
     }
 
-    fn view(&self) -> TargetView<'_> {
-        TargetView::new(self.snapshot, Some(&self.prefix))
-    }
-
-    fn annotation(&self, key: AnnotationKey) -> Option<&str> {
-        self.live.as_ref()?.annotation(&self.prefix, key)
-    }
-
     fn source(&self) -> Option<Source> {
-        self.live.as_ref()?.source(&self.prefix)
+        self.view.live.as_ref()?.source(&self.prefix)
     }
 
     /// Returns the first of the containers that Belay follows.
     fn first_container(&self) -> Option<&LiveContainer> {
         let names = &self.snapshot.status()?.containers;
-        self.live.as_ref()?.followed(names, &self.prefix).into_iter().next()
+        self.view.live.as_ref()?.followed(names, &self.prefix).into_iter().next()
     }
 
     fn button(&self, verb: ActionVerb, version: Option<&str>) -> Option<Button> {
@@ -171,7 +163,7 @@ impl PageInputs<'_> {
         // Belay cannot hold a target that a pipeline deploys.
         let offers_hold = self.permissions.allow(ActionVerb::Hold)
             && self.snapshot.target().is_some()
-            && self.live.as_ref().is_some_and(|live| !live.is_held(&self.prefix));
+            && self.view.live.as_ref().is_some_and(|live| !live.is_held(&self.prefix));
         let version = version.map(str::to_owned);
         Some(Action { verb, target: self.target_id(), version, offers_hold, force: false }.button())
     }
@@ -192,13 +184,11 @@ impl PageInputs<'_> {
 
     fn buttons(&self) -> Vec<Button> {
         let mut buttons = Vec::new();
-        if let Some(live) = &self.live
+        if let Some(live) = &self.view.live
             && self.snapshot.target().is_some()
         {
             let is_held = live.is_held(&self.prefix);
-            let stall = TargetSummary::from_status(self.snapshot.status())
-                .stalled
-                .and_then(|stall| stall.reason);
+            let stall = self.view.summary.stalled.as_ref().and_then(|stall| stall.reason);
             // `resume` also takes the image back after a person has changed it.
             if is_held || stall == Some(StalledReason::ChangedByPerson) {
                 buttons.extend(self.button(ActionVerb::Resume, None));
@@ -206,7 +196,7 @@ impl PageInputs<'_> {
             if !is_held {
                 buttons.extend(self.button(ActionVerb::Hold, None));
             }
-            if !TargetSummary::from_status(self.snapshot.status()).is_in_observe_mode() {
+            if !self.view.summary.is_in_observe_mode() {
                 buttons.extend(self.button(ActionVerb::Deploy, None));
             }
         }

@@ -2,14 +2,14 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    target::{CandidateStatus, Gate, UpdateStep},
+    target::{CandidateStatus, Gate},
 };
 use belay_engine::history::tag;
 
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
-        obstacle::{is_block, outside_range},
+        obstacle::{is_block, is_eligible, outside_range},
         plan::running_release,
     },
     print::Icon,
@@ -42,23 +42,12 @@ impl PageInputs<'_> {
         let links =
             VersionLinks::new(self.source().as_ref(), self.snapshot.releases.values().collect());
         let active_tag = running_release(self.snapshot).map(tag);
-        let order = self
-            .live
-            .as_ref()
-            .map(|live| live.order(self.snapshot.releases.values(), &self.prefix));
-        let out_of_range =
-            outside_range(status, &order.unwrap_or_default()).map(|version| version.tag);
+        let out_of_range = outside_range(status, &self.view.order()).map(|version| version.tag);
 
         let mut versions = Vec::new();
         for candidate in &status.candidates {
             let Some(gate) = candidate.gate() else { continue };
-            // Leave out a version that would be no update, because its gate has no step, and one
-            // that the target's own settings rule out, which is the step `Policy`. A gate that this
-            // plugin does not know is shown.
-            let is_wanted = gate
-                .known()
-                .is_none_or(|gate| gate.step().is_some_and(|step| step > UpdateStep::Policy));
-            if !is_wanted && out_of_range.as_ref() != Some(&candidate.tag) {
+            if !is_eligible(candidate) && out_of_range.as_ref() != Some(&candidate.tag) {
                 continue;
             }
 
@@ -80,7 +69,7 @@ impl PageInputs<'_> {
     }
 
     fn version_buttons(&self, candidate: &CandidateStatus) -> Vec<Button> {
-        let needs_approval = self.annotation(AnnotationKey::Approval).is_some();
+        let needs_approval = self.view.annotation(AnnotationKey::Approval).is_some();
         let verbs: &[ActionVerb] = match candidate.known_gate() {
             Some(Gate::Approval) => &[ActionVerb::Reject, ActionVerb::Approve],
             // A version can be approved during a hold. It then starts when the hold ends.
