@@ -11,8 +11,8 @@ use std::{
 use belay_adapters::{
     cluster::{SecretsError, ServerClock, read_keyring},
     registry::{
-        Access, Content, HostRefusal, Image, ImagePresence, IndexMember, Platform, Registry,
-        RegistryError, WorkloadCredentials,
+        Access, Content, HostRefusal, Image, ImagePresence, IndexMember, InvalidImage,
+        OperatorCredentialError, Platform, Registry, RegistryError, WorkloadCredentials,
     },
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
@@ -26,6 +26,19 @@ use crate::{
     config::{AllowRules, RegistryConfig},
     stores::Workload,
 };
+
+/// Why an image could not be checked.
+#[derive(Debug, thiserror::Error)]
+enum CheckError {
+    #[error(transparent)]
+    InvalidImage(#[from] InvalidImage),
+    #[error(transparent)]
+    PullSecrets(#[from] SecretsError),
+    #[error(transparent)]
+    Credentials(#[from] OperatorCredentialError),
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
+}
 
 /// The clients and the configuration for image checks.
 pub(crate) struct ImageChecker {
@@ -117,7 +130,7 @@ impl ImageChecker {
         match answer {
             Ok(answer) => Fact::known(answer, now),
             Err(error) => {
-                Fact::Unknown { reason: clip(&describe_failure(&*error), ITEM_MESSAGE), read: now }
+                Fact::Unknown { reason: clip(&describe_failure(&error), ITEM_MESSAGE), read: now }
             }
         }
     }
@@ -172,7 +185,7 @@ impl ImageChecker {
         self.denied_identities().contains(&PullIdentity::from_workload(workload))
     }
 
-    async fn query_registry(&self, check: &ImageCheck) -> anyhow::Result<ImageAnswer> {
+    async fn query_registry(&self, check: &ImageCheck) -> Result<ImageAnswer, CheckError> {
         let image = Image::parse(&check.image)?;
         if !self.permits(check) {
             tracing::warn!(
@@ -207,7 +220,7 @@ impl ImageChecker {
             Err(RegistryError::Throttled { until, is_anonymous, .. }) => {
                 Ok(ImageAnswer::Throttled { until, is_anonymous })
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(CheckError::Registry(error)),
         }
     }
 

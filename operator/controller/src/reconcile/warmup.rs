@@ -30,6 +30,15 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The delay after that list has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
+/// Why the Releases of a target could not be listed. The message includes the cause.
+#[derive(Debug, thiserror::Error)]
+enum ListError {
+    #[error(transparent)]
+    Timeout(#[from] tokio::time::error::Elapsed),
+    #[error("{}", error_chain(.0))]
+    Request(#[from] kube::Error),
+}
+
 impl Operator {
     /// Lists the Releases of a target that cannot wait, and of its group. Returns whether the key
     /// can be reconciled now.
@@ -54,7 +63,7 @@ impl Operator {
             Ok(_) => true,
             Err(error) => {
                 tracing::warn!(
-                    error = error_chain(&*error),
+                    error = error.to_string(),
                     "could not list the Releases of {key}; will try again"
                 );
                 self.queue.enqueue_after(key, RETRY_DELAY);
@@ -99,7 +108,7 @@ impl Operator {
         }
     }
 
-    async fn list_releases(&self, target: &TargetId) -> anyhow::Result<()> {
+    async fn list_releases(&self, target: &TargetId) -> Result<(), ListError> {
         let api: Api<WatchedRelease> = Api::namespaced(self.client.clone(), &target.namespace);
         // Without a page size the API server answers from its cache, and still consistently.
         let by_target = ListParams::default().fields(&format!("config.targetName={}", target.name));
