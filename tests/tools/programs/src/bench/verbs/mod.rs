@@ -121,11 +121,7 @@ fn measure(targets: usize) -> Result<Costs> {
     // The test bed's etcd reads all Releases for each target's list, which would take an hour.
     if targets <= 100 {
         wait::block_on(bed.set_all_progressing())??;
-        // It exits with an error, because no operator runs.
-        let doctor = format!("{} doctor -A || true", plugin.display());
-        fs::write(bed.folder.path().join("doctor"), doctor)?;
-        let script = bed.folder.path().join("doctor").display().to_string();
-        add(Verb::Doctor, bed.run(Path::new("/bin/sh"), &script, last)?);
+        add(Verb::Doctor, bed.run(plugin, "doctor -A", "has overwritten app.image")?);
     }
     Ok(costs)
 }
