@@ -99,10 +99,14 @@ impl Cluster {
         &self,
         kind: &ApiResource,
         namespace: Option<&str>,
-        params: ListParams,
+        mut params: ListParams,
         mut convert: impl FnMut(DynamicObject) -> I,
     ) -> Result<Vec<T>, Error> {
-        let mut params = params.limit(PAGE_SIZE);
+        // The API server's cache has no pages.
+        if params.resource_version.is_none() {
+            params.limit = Some(PAGE_SIZE);
+        }
+
         let mut converted = Vec::new();
         loop {
             let page = self.list_page(kind, namespace, &params).await?;

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, fmt::Debug};
 
-use belay_api::{ReleaseTarget, Rollback, target::Workload};
+use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
 use belay_engine::slim::Pod;
 use futures::{future::join_all, join};
 use k8s_openapi::{
@@ -126,7 +126,7 @@ impl Cluster {
         // Each kind of record names its target in a different field.
         let (workload_parts, releases, rollbacks, policies, operator_deployments, lease) = join!(
             self.read_workload_parts(namespace, name, workload_ref, parts),
-            self.list_releases(namespace, name, parts.releases),
+            self.list_records::<Release>(namespace, name, "config.targetName", parts.releases),
             self.list_records::<Rollback>(
                 namespace,
                 name,

@@ -1,10 +1,6 @@
 //! Lists the Releases, Rollbacks or policies of one target.
 
-use belay_api::Release;
-use kube::{
-    Resource, ResourceExt as _,
-    api::{DynamicObject, ListParams},
-};
+use kube::{Resource, ResourceExt as _, api::ListParams};
 use serde::de::DeserializeOwned;
 
 use super::{
@@ -22,15 +18,6 @@ pub(super) struct Records<K> {
 }
 
 impl Cluster {
-    pub(super) async fn list_releases(
-        &self,
-        namespace: &str,
-        target: &str,
-        is_wanted: bool,
-    ) -> Records<Release> {
-        self.list_records(namespace, target, "config.targetName", is_wanted).await
-    }
-
     /// Lists the objects whose `field` names the target. It sends no request unless `is_wanted`.
     pub(super) async fn list_records<K>(
         &self,
@@ -47,12 +34,12 @@ impl Cluster {
         }
 
         let kind = api_resource::<K>();
-        // An old server's list has the records of all targets.
-        let keep_own = |object| Some(object).filter(|object| names_target(object, field, target));
-        let list = |params| self.list_as(&kind, Some(namespace), params, keep_own);
-        let listed = match list(ListParams::default().fields(&format!("{field}={target}"))).await {
+        let params = ListParams::default().fields(&format!("{field}={target}"));
+        let listed = match self.list(&kind, Some(namespace), &params).await {
             // Field selectors on custom resources need Kubernetes 1.30.
-            Err(error) if is_bad_request(&error) => list(ListParams::default()).await,
+            Err(error) if is_bad_request(&error) => {
+                self.list(&kind, Some(namespace), &ListParams::default()).await
+            }
             listed => listed,
         };
         let listed = match listed {
@@ -67,7 +54,9 @@ impl Cluster {
         for object in listed {
             let name = object.name_any();
             match Object::<K>::parse(object) {
-                Ok(record) => objects.push(record),
+                // The list may have been read without the field selector.
+                Ok(record) if names_target(&record, field, target) => objects.push(record),
+                Ok(_) => {}
                 Err(error) => parse_errors.push(format!("{} {name}: {}", kind.kind, error.message)),
             }
         }
@@ -75,7 +64,7 @@ impl Cluster {
     }
 }
 
-fn names_target(record: &DynamicObject, field: &str, target: &str) -> bool {
-    let value = field.split('.').fold(&record.data, |parent, key| &parent[key]);
+fn names_target<K>(record: &Object<K>, field: &str, target: &str) -> bool {
+    let value = field.split('.').fold(&record.raw, |parent, key| &parent[key]);
     value == target
 }

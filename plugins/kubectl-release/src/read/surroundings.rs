@@ -125,21 +125,23 @@ impl Cluster {
         });
         let workloads: Vec<_> = join_all(lists).await.into_iter().flatten().flatten().collect();
 
-        let mut ran = Vec::new();
+        let mut queries = Vec::new();
         if let Some(name) = name {
-            let targets = histories_for(&workloads, name).into_iter();
-            let reads = targets.map(|target| self.list_releases(namespace, target, true));
-            for releases in join_all(reads).await {
-                ran.extend(releases.objects.values().flat_map(past_images));
-            }
+            // For a note, the API server's cache is recent enough.
+            queries.extend(histories_for(&workloads, name).into_iter().map(|target| {
+                ListParams::default().fields(&format!("config.targetName={target}")).match_any()
+            }));
         } else if versions_differ(&workloads) {
-            let parse = |object: DynamicObject| {
-                object.try_parse().map(|release| past_images(&release)).unwrap_or_default()
-            };
-            let kind = api_resource::<Release>();
-            let listed = self.list_as(&kind, Some(namespace), ListParams::default(), parse).await;
-            ran = listed.unwrap_or_default();
+            queries.push(ListParams::default());
         }
+
+        let kind = api_resource::<Release>();
+        let parse = |object: DynamicObject| {
+            object.try_parse().map(|release| past_images(&release)).unwrap_or_default()
+        };
+        let lists =
+            queries.into_iter().map(|params| self.list_as(&kind, Some(namespace), params, parse));
+        let ran: Vec<_> = join_all(lists).await.into_iter().flatten().flatten().collect();
         left_behind::find(&workloads, &ran, prefix)
     }
 }

@@ -108,20 +108,25 @@ fn measure(targets: usize) -> Result<Costs> {
     let mut add = |verb, cost| costs.entry(verb).or_default().push(cost);
     // This fills kubectl's discovery cache.
     bed.run(kubectl, "get deploy -A", last)?;
+    // The test bed's etcd reads all Releases to list one target's, which takes half a minute.
+    let options = format!("-n {namespace} --request-timeout=0");
+    let status = bed.run(plugin, &format!("status web-0 {options}"), NOTE)?;
+    let why = bed.run(plugin, &format!("why web-1 {options}"), NOTE)?;
+    add(Verb::OneTarget, status.max(why));
     for _ in 0..RUNS {
-        let status = bed.run(plugin, &format!("status web-0 -n {namespace}"), NOTE)?;
-        let why = bed.run(plugin, &format!("why web-1 -n {namespace}"), NOTE)?;
-        add(Verb::OneTarget, status.max(why));
         add(Verb::List, bed.run(plugin, "status -A", last)?);
         add(Verb::Kubectl, bed.run(kubectl, "get deploy -A", last)?);
     }
     add(Verb::History, bed.run(plugin, "history -A", last)?);
     add(Verb::Watch, wait::block_on(bed.watch_one_change(plugin))??);
 
-    // The test bed's etcd reads all Releases for each target's list, which would take an hour.
+    // With 1,000 targets, those slow lists would take hours.
     if targets <= 100 {
         wait::block_on(bed.set_all_progressing())??;
-        add(Verb::Doctor, bed.run(plugin, "doctor -A", "has overwritten app.image")?);
+        add(
+            Verb::Doctor,
+            bed.run(plugin, "doctor -A --request-timeout=0", "has overwritten app.image")?,
+        );
     }
     Ok(costs)
 }
