@@ -62,8 +62,11 @@ impl Writes {
             let report = reported(call, &resource);
             let is_certain = match &report {
                 None => true,
-                // A run may be over before the operator is idle enough to save a status.
-                Some(report) => nth == 1 && report.get("belay.dev/saved-status").is_none(),
+                // A run may be over before the operator is idle enough to write these.
+                Some(report) => {
+                    let when_idle = ["belay.dev/saved-status", "belay.dev/healthy-template"];
+                    nth == 1 && when_idle.iter().all(|key| report.get(key).is_none())
+                }
             };
             writes.crash_points.push(CrashPoint { step, nth, is_certain });
 

@@ -74,14 +74,19 @@ fn compare(lines: &mut String, path: &str, actual: &Value, wanted: &Value) {
 /// The parts of an object that a crash must not change, without the values that differ between
 /// runs.
 fn normalized(kind: Kind, object: &Value, names: &Names) -> Value {
-    let metadata = &object["metadata"];
+    let mut metadata = object["metadata"].clone();
+    // The operator notes the template when it is idle, and a version can fail before that.
+    if matches!(kind, Kind::Release) && !has_been_healthy(object) {
+        forget_annotation(&mut metadata, "belay.dev/healthy-template");
+    }
+
     let mut parts = Map::new();
     for field in ["annotations", "labels", "finalizers"] {
         parts.insert(field.to_owned(), names.value(&metadata[field]));
     }
     let owners = metadata["ownerReferences"].as_array().into_iter().flatten();
     parts.insert("owners".to_owned(), owners.map(|owner| names.value(owner)).collect());
-    parts.insert("managers".to_owned(), managers(kind, metadata));
+    parts.insert("managers".to_owned(), managers(kind, &metadata));
 
     for field in ["config", "spec", "status"] {
         // The status that other controllers write is not under test.
@@ -95,6 +100,20 @@ fn normalized(kind: Kind, object: &Value, names: &Names) -> Value {
         }
     }
     Value::Object(parts)
+}
+
+fn has_been_healthy(release: &Value) -> bool {
+    let mut activations = release["status"]["activations"].as_array().into_iter().flatten();
+    activations.any(|activation| activation["verdict"] == "Healthy")
+}
+
+/// Leaves the metadata as it would be if the annotation had never been set.
+fn forget_annotation(metadata: &mut Value, key: &str) {
+    let Some(annotations) = metadata["annotations"].as_object_mut() else { return };
+    annotations.remove(key);
+    if annotations.is_empty() {
+        metadata["annotations"] = Value::Null;
+    }
 }
 
 /// The field managers, and for server-side apply also the fields that they own.
