@@ -40,7 +40,10 @@ pub(crate) struct Truth {
     /// The versions that have failed, where nothing has shown that their surroundings were the
     /// cause.
     uncompared: BTreeSet<String>,
-    /// The versions that have failed again after such a failure.
+    /// The versions that have failed in an outage.
+    failed_in_outage: BTreeSet<String>,
+    /// The versions that have failed again after an uncompared failure, or in a second outage. They
+    /// wait for a person, whoever was to blame.
     blamed_before: BTreeSet<String>,
     /// The times at which Helm wrote an image that nobody wanted.
     pub(crate) accidents: BTreeSet<i64>,
@@ -106,6 +109,9 @@ impl World {
                 truth.proven.remove(&version);
             }
             if !truth.proven.contains(&version) && (!was_mistyped || self.outage.is_some()) {
+                if self.outage.is_some() && !truth.failed_in_outage.insert(version.clone()) {
+                    truth.blamed_before.insert(version.clone());
+                }
                 truth.blamed_before.extend(truth.uncompared.replace(version));
             }
         }
