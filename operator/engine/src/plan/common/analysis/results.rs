@@ -9,7 +9,7 @@
 use belay_api::{
     Release,
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, ReleaseState},
-    reasons::{HealthyReason, ReleaseReadyReason},
+    reasons::{HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::ReleaseStatus,
     target::EventReason,
 };
@@ -73,7 +73,7 @@ impl History<'_> {
         let rollback =
             combine(release, "RollbackRequired", checks.as_ref(), &runs).filter(may_write);
 
-        let results: Vec<_> = [passed, health, rollback].into_iter().flatten().collect();
+        let results = ConditionResults { passed, health, rollback };
         update_release(release, |status| self.put_results(release, &results, status, findings))
     }
 
@@ -81,18 +81,24 @@ impl History<'_> {
     fn put_results(
         &self,
         release: &Release,
-        results: &[CombinedResult],
+        ConditionResults { passed, health, rollback }: &ConditionResults,
         status: &mut ReleaseStatus,
         findings: &mut Findings,
     ) {
-        for result in results {
-            let (state, reason) = result.status_and_reason();
-            self.put_typed_condition(status, result.condition_type, state, reason, &result.message);
+        if let Some(passed) = passed {
+            let (state, reason) = passed.health_condition();
+            self.put_typed_condition(status, ANALYSIS_PASSED, state, reason, &passed.message);
+        }
+        if let Some(health) = health {
+            let (state, reason) = health.health_condition();
+            self.put_typed_condition(status, "Healthy", state, reason, &health.message);
+        }
+        if let Some(rollback) = rollback {
+            let (state, reason) = rollback.rollback_condition();
+            self.put_typed_condition(status, "RollbackRequired", state, reason, &rollback.message);
         }
 
-        // `AnalysisPassed` only sums the runs up, and does not fail the Release.
-        let mut verdicts = results.iter().filter(|result| result.condition_type != ANALYSIS_PASSED);
-        if let Some(failed) = verdicts.find(|result| result.has_failed()) {
+        if let Some(failed) = health.iter().chain(rollback).find(|result| result.has_failed()) {
             let message = &failed.message;
             let ready = ReleaseState::from(ReleaseReadyReason::Failed);
             put_condition(&mut status.conditions, ready, ConditionStatus::False, message, self.now);
@@ -161,9 +167,15 @@ fn no_template(release: &Release, label_clause: &str) -> String {
     )
 }
 
-/// The combined result of the checks that count towards one condition.
+/// The result for each condition that analysis writes. `None` leaves a condition unchanged.
+struct ConditionResults {
+    passed: Option<CombinedResult>,
+    health: Option<CombinedResult>,
+    rollback: Option<CombinedResult>,
+}
+
+/// The combined result of several checks.
 struct CombinedResult {
-    condition_type: &'static str,
     /// `None` without checks.
     result: Option<RunResult>,
     message: String,
@@ -172,7 +184,7 @@ struct CombinedResult {
 /// The result for one condition of a Release. `None` leaves the condition unchanged.
 fn combine(
     release: &Release,
-    condition_type: &'static str,
+    condition_type: &str,
     checks: Option<&Checks>,
     runs: &[&AnalysisRunFacts],
 ) -> Option<CombinedResult> {
@@ -209,7 +221,7 @@ fn combine(
         }
         (None, _) => (None, String::new()),
     };
-    Some(CombinedResult { condition_type, result, message })
+    Some(CombinedResult { result, message })
 }
 
 /// The stored checks that count towards a condition.
@@ -269,18 +281,27 @@ impl CombinedResult {
         self.result == Some(RunResult::Failed)
     }
 
-    /// All three conditions have the same reasons, but `RollbackRequired` has the opposite status.
-    fn status_and_reason(&self) -> (ConditionStatus, HealthyReason) {
+    /// The status and the reason of the conditions `Healthy` and `AnalysisPassed`.
+    fn health_condition(&self) -> (ConditionStatus, HealthyReason) {
         use ConditionStatus::{False, True, Unknown};
-
-        let (passed, failed) =
-            if self.condition_type == "RollbackRequired" { (False, True) } else { (True, False) };
         match self.result {
             None => (Unknown, HealthyReason::AnalysisMissing),
-            Some(RunResult::Successful) => (passed, HealthyReason::AnalysisSuccessful),
+            Some(RunResult::Successful) => (True, HealthyReason::AnalysisSuccessful),
             Some(RunResult::InProgress) => (Unknown, HealthyReason::AnalysisInProgress),
             Some(RunResult::Error) => (Unknown, HealthyReason::AnalysisError),
-            Some(RunResult::Failed) => (failed, HealthyReason::AnalysisFailed),
+            Some(RunResult::Failed) => (False, HealthyReason::AnalysisFailed),
+        }
+    }
+
+    /// The status and the reason of the condition `RollbackRequired`.
+    fn rollback_condition(&self) -> (ConditionStatus, RollbackRequiredReason) {
+        use ConditionStatus::{False, True, Unknown};
+        match self.result {
+            None => (Unknown, RollbackRequiredReason::AnalysisMissing),
+            Some(RunResult::Successful) => (False, RollbackRequiredReason::AnalysisSuccessful),
+            Some(RunResult::InProgress) => (Unknown, RollbackRequiredReason::AnalysisInProgress),
+            Some(RunResult::Error) => (Unknown, RollbackRequiredReason::AnalysisError),
+            Some(RunResult::Failed) => (True, RollbackRequiredReason::AnalysisFailed),
         }
     }
 }
