@@ -62,11 +62,7 @@ async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator(
 #[tokio::test]
 async fn a_team_that_leaves_keel_loses_nothing_in_silence() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
-    let values = [
-        "kinds={Deployment,CronJob}",
-        "notifications.webhooks[0].url=https://hooks.slack.com/T0",
-        "notifications.webhooks[0].format=text",
-    ];
+    let values = ["kinds={Deployment,CronJob}"];
     play(&Bed::installed_in(private.cluster, &values).await?, "keel", Major::Four).await
 }
 
