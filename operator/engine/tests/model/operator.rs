@@ -86,8 +86,11 @@ impl World {
             record.sightings = Some(value.clone());
             effects.wrote = true;
         }
-        if let Some(step @ (Step::Annotate { .. } | Step::AnnotateWorkload { .. })) =
-            &decided.idle_step
+        if let Some(step) = &decided.idle_step
+            && matches!(
+                step,
+                Step::Annotate { .. } | Step::AnnotateWorkload { .. } | Step::SaveStatus { .. }
+            )
             && !effects.wrote
         {
             self.log(|| format!("  idle step {}", brief(step)));
@@ -247,6 +250,18 @@ impl World {
                 annotations.insert(self.settings.prefix.key(key), value.clone());
                 release.metadata.resource_version = Some(version);
             }
+            Step::SaveStatus { kind, name, value, .. } => {
+                let metadata = if *kind == RecordKind::Release {
+                    &mut named(&mut self.observed.releases, name).metadata
+                } else {
+                    let rollbacks = value_mut(&mut self.observed.rollbacks).iter_mut();
+                    let mut all = rollbacks.map(|rollback| &mut rollback.metadata);
+                    all.find(|metadata| metadata.name.as_ref() == Some(name)).unwrap()
+                };
+                let key = self.settings.prefix.key(AnnotationKey::SavedStatus);
+                metadata.annotations.get_or_insert_default().insert(key, value.clone());
+                metadata.resource_version = Some(version);
+            }
             Step::AnnotateWorkload { annotations, .. } => {
                 for (key, value) in annotations {
                     self.annotate(key.strip_prefix("belay.dev/").unwrap(), value.as_deref());
@@ -293,8 +308,7 @@ impl World {
                 all.retain(|rollback| rollback.metadata.name.as_ref() != Some(name));
             }
             Step::DeleteTarget { .. } => *value_mut(&mut self.observed.target) = None,
-            Step::SaveStatus { .. }
-            | Step::Annotate { .. }
+            Step::Annotate { .. }
             | Step::RecordSightings { .. }
             | Step::DeleteFailureLog { .. }
             | Step::DeletePod { .. }

@@ -38,7 +38,11 @@ fn a_slow_restore_in_any_order_never_deploys_the_blocked_release() {
     for seed in 0..16 {
         let mut world = backed_up();
         let mut rng = Rng::new(seed);
-        let saved: Vec<Release> = world.releases().cloned().collect();
+        let mut saved: Vec<Release> = world.releases().cloned().collect();
+        // The worst backup is one from before the operator has saved the status in an annotation.
+        for annotations in saved.iter_mut().flat_map(|saved| &mut saved.metadata.annotations) {
+            annotations.remove("belay.dev/saved-status");
+        }
         let workload = world.deployment.clone();
         value_mut(&mut world.observed.releases).clear();
         value_mut(&mut world.observed.rollbacks).clear();

@@ -241,3 +241,10 @@ fn a_rejection_holds_for_a_rebuild_that_comes_before_the_next_reconcile() {
     shop.work(HOUR).unwrap();
     assert!(shop.web().runs("1.0.0"));
 }
+
+#[test]
+fn a_policy_acts_although_people_go_on_changing_the_template() {
+    let mut shop = Namespace::updated(PROBED);
+    shop.fight_outage(0, Outage::Crash).unwrap();
+    assert!(shop.web().coverage.contains_key("a policy acts after its wait"));
+}
