@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::release::ContainerImage;
-use belay_engine::workload::RESTARTED_AT;
+use belay_engine::{annotations::ContainerName, workload::RESTARTED_AT};
 use serde_json::Value;
 
 use crate::facts::live::{shorten_digest, tag};
@@ -47,15 +47,12 @@ pub(super) fn is_only_images(old: &Value, new: &Value) -> bool {
 /// Whether the template has a Release's images.
 pub fn has_images(template: &Value, images: &[ContainerImage]) -> bool {
     let has_image = |image: &ContainerImage| {
-        let (list, name) = match image.container.strip_prefix("init:") {
-            Some(name) => ("initContainers", name),
-            None => ("containers", image.container.as_str()),
-        };
+        let Ok(own) = image.container.parse::<ContainerName>() else { return false };
         // Admission control may have changed the image, and the template has the result.
         let wanted = image.stored.as_ref().unwrap_or(&image.asked);
 
-        let mut containers = template["spec"][list].as_array().into_iter().flatten();
-        containers.any(|container| container["name"] == name && container["image"] == *wanted)
+        let mut containers = template["spec"][own.list_field()].as_array().into_iter().flatten();
+        containers.any(|container| container["name"] == own.name && container["image"] == *wanted)
     };
     !images.is_empty() && images.iter().all(has_image)
 }
