@@ -120,12 +120,15 @@ $ become ready && runs 1.0.1",
     },
     Incident {
         name: "evicted",
-        chart: RECREATE,
+        // With `Recreate`, Kubernetes can miss that the last running pod is gone while an ended one
+        // remains, and then does not create the next ReplicaSet.
+        chart: "",
         target: "web",
         session: "\
 $ pod=$(kubectl get pods -o name) && kubectl get $pod -o json | jq '.status |= (.phase = \"Succeeded\" |
 >   .conditions = [] | .containerStatuses[0] += {ready: false, state: {terminated: {exitCode: 0}}})' |
 >   kubectl replace --subresource=status -f -
+$ eventually 'kubectl get pods | grep -q \"1/1 *Running\"'
 $ kubectl release status web --until ready --for 1.0.1 --timeout 2m
 $ lacks CrashLoop kubectl release why web
 $ kubectl get $pod -o jsonpath='{.status.phase}'
