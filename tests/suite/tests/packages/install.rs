@@ -1,5 +1,7 @@
 //! The guide's commands, with nothing but the packages.
 
+use std::fs;
+
 use anyhow::{Result, ensure};
 use belay_dist::{Platform, VERSION};
 use belay_suite::{helms::Major, programs::beside_test};
@@ -21,7 +23,12 @@ async fn a_new_user_installs_everything(
     // The chart brings the CRDs, so it needs a cluster without them.
     let cluster = Cluster::start(Options::server_alone()).await?;
     let home = Home::new(&cluster, major)?;
-    let said = home.run(packages, &documented("sha256sum")?).await?;
+    fs::write(home.path().join("belay.yaml"), documented("writeNamespaces")?)?;
+
+    let unpack = documented("sha256sum")?;
+    // No pod starts in this cluster.
+    let install = documented("helm upgrade --install belay")?.replace(" --wait", "");
+    let said = home.run(packages, &format!("{unpack}cd\n{install}")).await?;
     ensure!(said.contains("STATUS: deployed") && !said.contains("image.repository"), "{said}");
     home.both_programs_work().await
 }
