@@ -182,6 +182,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::failure_log(sample!("e93a141"))]
 #[case::shorter_tag(sample!("6c57226"))]
 #[case::suspect(sample!("13b2072"))]
+#[case::outage_since(sample!("424fa3e"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -202,12 +203,14 @@ fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
                 AnnotationKey::Deploy => through::<DeployRequest>,
                 AnnotationKey::Digests => through::<Digests>,
                 AnnotationKey::FailureLog => through::<FailureLog>,
-                // Belay no longer uses its fields about Helm's upgrades.
                 AnnotationKey::HealthyTemplate => {
+                    // Belay no longer uses these fields about Helm's upgrades.
+                    const UNUSED: [&str; 3] = ["helmUpgrade", "suspect", "isFailing"];
                     let stored: Value = text.parse().unwrap();
                     let read = through::<HealthyTemplate>(&stored);
-                    assert_eq!(read["hash"], stored["hash"]);
-                    assert_eq!(read["changedTo"], stored["changedTo"]);
+                    for (field, value) in stored.as_object().unwrap() {
+                        assert!(read[field] == *value || UNUSED.contains(&&**field), "{field}");
+                    }
                     continue;
                 }
                 AnnotationKey::HelmUpgrade => through::<UpgradeMark>,
@@ -326,17 +329,24 @@ fn a_stored_hash_still_matches_its_pod_template() {
     assert_ne!(hashes(&mut case), stored);
 }
 
-#[test]
-fn an_outage_with_a_stored_suspect_is_rolled_back_after_its_first_hour() {
-    let mut case = sample!("13b2072").case("till");
+/// `age` is how many seconds the outage had been reported for when the sample was saved.
+#[rstest]
+#[case::suspect(sample!("13b2072"), "Helm has changed", 58)]
+#[case::outage_since(sample!("424fa3e"), "the pod template has changed", 20)]
+fn a_stored_outage_after_a_change_is_rolled_back_after_its_first_hour(
+    #[case] sample: Sample,
+    #[case] wording: &str,
+    #[case] age: i64,
+) {
+    let mut case = sample.case("till");
+    case.settings.image_check_skip = true;
     let stored = template_change(&case.message("Ready")).unwrap().to_owned();
-    assert!(stored.starts_with("Helm has changed"), "{stored}");
+    assert!(stored.starts_with(wording), "{stored}");
     case.add_policy(&on_unavailable());
     case.observed.automation.policies[0].spec.target_name = "till".to_owned();
     let running = case.live();
 
-    // The outage was reported 58 seconds before the sample was saved.
-    case.settle(HOUR - 59);
+    case.settle(HOUR - age - 1);
     assert_eq!(case.live(), running);
     let message = case.message("Ready");
     assert!(
