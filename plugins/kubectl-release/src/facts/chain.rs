@@ -114,6 +114,10 @@ impl ChainInputs<'_> {
             return format!("{target} is only observed; Belay would start {update}.");
         }
 
+        if cause.origin == CauseOrigin::StartingPods {
+            return format!("{target} is set to {running}, and waits for its pods.");
+        }
+
         let active_tag = active.map(tag);
         let title = match self.wanted_version() {
             Some(wanted) if cause.severity == Severity::Busy => {
@@ -484,6 +488,18 @@ mod tests {
         let Chain { title, links } = chain(&scene.note(Note::SourceUnread, "timeout"));
         assert!(links[0].text.ends_with("timeout") && links[0].icon == Icon::Warn, "{links:?}");
         assert!(!title.contains("up to date"), "{title}");
+    }
+
+    #[test]
+    fn a_target_whose_pods_start_outside_a_rollout_is_not_up_to_date() {
+        let message =
+            "its pods are not available yet; the pod template has changed since 0.4.0 was healthy";
+        let scene = Scene::new(TargetReadyReason::Progressing).saying(message);
+        let Chain { title, links } = chain(&scene.candidate("v0.4.0", Some(Gate::Lower)));
+
+        assert_eq!(title, "shop/cart is set to 0.4.0, and waits for its pods.");
+        assert_eq!(links[4].text, format!("Progressing: {message}"));
+        assert_eq!([links[4].icon, links[5].icon], [Icon::Busy, Icon::None]);
     }
 
     #[test]

@@ -62,6 +62,8 @@ pub enum CauseOrigin {
     State,
     /// The target's condition `Progressing`.
     Progress,
+    /// Pods are starting outside a rollout, as after a scale-up.
+    StartingPods,
     /// A pod of the newest revision has a problem.
     Pod,
     /// The target's condition `Held`.
@@ -150,6 +152,7 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| from_candidate(evidence))
         .or_else(|| from_selection(evidence))
         .or_else(|| evidence.troubled_pod.map(from_pod))
+        .or_else(|| from_starting_pods(evidence))
         .or_else(|| from_observe_mode(evidence))?;
 
     if let Some(change) = evidence.template_change()
@@ -218,6 +221,19 @@ fn from_pod(pod: &TroubledPod) -> Cause {
     let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
     let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, step, &pod.line.status);
     Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.log_line()) }
+}
+
+/// Outside a rollout, only the target's state says that its pods are starting.
+fn from_starting_pods(evidence: &Evidence<'_>) -> Option<Cause> {
+    let state = evidence.state;
+    let is_progressing = state.reason == Some(TargetReadyReason::Progressing);
+    if !is_progressing || state.progressing.is_some() || state.message.is_empty() {
+        return None;
+    }
+
+    let origin = CauseOrigin::StartingPods;
+    let cause = Cause::new(origin, Severity::Busy, UpdateStep::Rollout, &state.reason_text);
+    Some(cause.with_message(&state.message).explained_by::<TargetReadyReason>())
 }
 
 fn from_hold(evidence: &Evidence<'_>) -> Option<Cause> {

@@ -96,6 +96,7 @@ fn heading(cause: &Cause) -> String {
         CauseOrigin::Candidate { tag, gate } => return format!("{tag} {}", describe_gate(*gate)),
         CauseOrigin::Progress => return sentence(&describe_progress(cause.reason.parse().ok())),
         CauseOrigin::Stall => "Updates have stopped",
+        CauseOrigin::StartingPods => "The pods are not available yet",
         CauseOrigin::State if cause.severity == Severity::Broken => "The workload is failing",
         CauseOrigin::State => "The state is unknown",
         CauseOrigin::Pod => "A pod is failing",
