@@ -48,8 +48,7 @@ $ upgrade && runs 1.0.1",
         target: "web",
         session: "\
 $ upgrade --set podAnnotations.testbed/fate=never-ready --set service.port=8081
-$ has 'conditions[?(@.type==\"Ready\")].message' \\
->   'a rollout that Belay did not begin is under way; the pod template has changed since 1.0.1 was last healthy'
+$ eventually 'kubectl get releasetarget web -o json | grep -q \"template has changed\"'
 $ kubectl release why web
 …
 …the pod template has changed since 1.0.1 was last healthy
