@@ -74,16 +74,16 @@ impl<'c> Home<'c> {
     }
 }
 
-/// The guide's first block that contains `words`. Of a shell session, it returns only the commands.
-pub(crate) fn documented(words: &str) -> Result<String> {
-    let page = fs::read_to_string(belay_dist::root().join("docs/guide/install.md"))?;
-    let page = page.replace("amd64", Platform::here()?.arch);
+/// The text of the guide to the installation.
+pub(crate) fn guide() -> Result<String> {
+    Ok(fs::read_to_string(belay_dist::root().join("docs/guide/install.md"))?)
+}
 
-    let mut blocks = page.split("```").skip(1).step_by(2);
-    let block = blocks.find(|block| block.contains(words)).and_then(|block| block.split_once('\n'));
-    let (language, text) = block.with_context(|| format!("the guide does not show `{words}`"))?;
-    if language != "console" {
-        return Ok(text.to_owned());
-    }
-    Ok(text.split_inclusive('\n').filter_map(|line| line.strip_prefix("$ ")).collect())
+/// The block of commands in the guide that contains `words`.
+pub(crate) fn documented(words: &str) -> Result<String> {
+    let page = guide()?;
+    let mut blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
+    let block = blocks.find(|block| block.contains(words));
+    let block = block.with_context(|| format!("the guide does not show `{words}`"))?;
+    Ok(block.replace("amd64", Platform::here()?.arch))
 }

@@ -2,15 +2,19 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use belay_dist::{Platform, VERSION};
-use belay_suite::{helms::Major, programs::beside_test};
+use belay_suite::{
+    guide::page::{Page, Step},
+    helms::Major,
+    programs::beside_test,
+};
 use belay_testkit::{Cluster, cluster::Options};
 use rstest::rstest;
 use tokio::process::Command;
 
 use crate::{
-    home::{Home, documented},
+    home::{Home, documented, guide},
     packed::{URL, ok, packages},
 };
 
@@ -23,11 +27,17 @@ async fn a_new_user_installs_everything(
     // The chart brings the CRDs, so it needs a cluster without them.
     let cluster = Cluster::start(Options::server_alone()).await?;
     let home = Home::new(&cluster, major)?;
-    fs::write(home.path().join("belay.yaml"), documented("writeNamespaces")?)?;
+
+    // The guide's first file has Belay's values, and the commands after it install the chart.
+    let page = Page::read(&guide()?, major)?;
+    let mut steps = page.steps.iter().skip_while(|step| step.command().is_some());
+    let Some(Step::File { name, text }) = steps.next() else { bail!("the guide shows no file") };
+    fs::write(home.path().join(name), text)?;
+    let commands: Vec<_> = steps.map_while(Step::command).collect();
+    // No pod starts in this cluster.
+    let install = commands.join("\n").replace(" --wait", "");
 
     let unpack = documented("sha256sum")?;
-    // No pod starts in this cluster.
-    let install = documented("helm upgrade --install belay")?.replace(" --wait", "");
     let said = home.run(packages, &format!("{unpack}cd\n{install}")).await?;
     ensure!(said.contains("STATUS: deployed") && !said.contains("image.repository"), "{said}");
     home.both_programs_work().await
