@@ -44,11 +44,15 @@ $ upgrade && runs 1.0.1",
     },
     Incident {
         name: "values-unready",
+        // With `Recreate`, Kubernetes does not always report the rollout as unfinished, so the
+        // status can have either of two messages.
         chart: RECREATE,
         target: "web",
         session: "\
 $ upgrade --set podAnnotations.testbed/fate=never-ready --set service.port=8081
-$ eventually 'kubectl get releasetarget web -o json | grep -q \"template has changed\"'
+$ ready() { kubectl get releasetarget web -o jsonpath='{..conditions[?(@.type==\"Ready\")].message}'; }
+$ progress='a rollout that Belay did not begin is under way|its pods are not available yet'
+$ eventually 'ready | grep -qxE \"($progress); the pod template has changed since 1.0.1 was last healthy\"'
 $ kubectl release why web
 …
 …the pod template has changed since 1.0.1 was last healthy
