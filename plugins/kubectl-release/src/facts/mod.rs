@@ -8,6 +8,7 @@ pub mod autoscaler;
 pub mod chain;
 pub mod changes;
 pub mod diagnosis;
+pub mod digest;
 pub mod doctor;
 pub mod explanation;
 pub mod helm;

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
-    facts::plan::running_version,
+    facts::{digest::ImageDigest, plan::running_version},
     print::Line,
     read::{Snapshot, SnapshotParts},
 };
@@ -282,9 +282,9 @@ fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
         let change =
             format!("{} from {} to {}{label}", member.name, running_version(member), tag(release));
         lines.push(row("updates", change));
-        lines.extend(
-            pinned_images(release, &target.prefix).into_iter().map(|image| row("  image", image)),
-        );
+        for image in pinned_images(release, &target.prefix) {
+            lines.push(row("  image", describe_approved(&image, release)));
+        }
     }
 
     let notes_url =
@@ -297,4 +297,13 @@ fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
 
     lines.extend([row("starts", starts), Line::new()]);
     lines
+}
+
+/// An approval names each image with its digest, even if the workload will get only the tag.
+fn describe_approved(image: &str, release: &Release) -> String {
+    let Some((name, digest)) = image.split_once('@') else { return image.to_owned() };
+    if images(release).iter().any(|record| record.asked == name) {
+        return ImageDigest::Checked(digest).describe_in_full(name);
+    }
+    image.to_owned()
 }

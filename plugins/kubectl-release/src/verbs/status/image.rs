@@ -9,8 +9,9 @@ use belay_engine::{history::open_activation, version::VersionId};
 use super::view::TargetView;
 use crate::{
     facts::{
+        digest::ImageDigest,
         history,
-        live::{self, LiveContainer, LiveWorkload, shorten_digest},
+        live::{self, LiveContainer, LiveWorkload},
     },
     print::{Line, Paint},
     read::Fact,
@@ -55,15 +56,14 @@ impl TargetView<'_> {
 
         let current = self.status.current.as_ref()?;
         let image = current.image.as_ref()?;
-        let image = match &current.digest {
-            Some(digest) if !image.contains('@') => format!("{image} @{}", shorten_digest(digest)),
-            _ => image.clone(),
-        };
+        // The operator has copied this digest from the Release, which the user may not read either.
+        let digest = ImageDigest::new(image, current.digest.as_deref());
+        let image = with_digest(image, digest, options);
         let owner = Line::from("owner: ").with(Paint::Warn, "unknown");
         Some(options.field_with_detail("Image", image, owner))
     }
 
-    /// Formats the image as `ghcr.io/acme/web:1.9.2 @sha256:4f1c…a9`, or as a change of tags.
+    /// Formats the image with its digest, or as a change of tags.
     fn describe_image(&self, container: &LiveContainer, options: &DisplayOptions) -> String {
         if let Some(VersionChange { from, to }) = self.version_change(container) {
             return format!("{} → {}", self.labelled_version(&from), self.labelled_version(&to));
@@ -78,23 +78,18 @@ impl TargetView<'_> {
         }
 
         let image = &container.image;
-        let recorded = self.status.current.as_ref().and_then(|current| current.digest.as_ref());
-        match (image.split_once('@'), recorded) {
-            // The version of a fixed tag is its digest, which gets a label.
-            (Some((name, _)), _) if VersionId::from(running.as_str()).is_digest() => {
-                let digest = running.split_once('@').map_or("", |(_, digest)| digest);
-                let short = format!("{name}@{digest}");
-                self.append_label(&running, if options.is_wide { image } else { &short })
-            }
-            // Any other image that is pinned to a digest.
-            (Some((name, digest)), _) if !options.is_wide => {
-                format!("{name} @{}", shorten_digest(digest))
-            }
-            // The image names no digest, but the status records one.
-            (None, Some(digest)) if options.is_wide => format!("{image} @{digest}"),
-            (None, Some(digest)) => format!("{image} @{}", shorten_digest(digest)),
-            _ => image.clone(),
+        // The version of a fixed tag is its digest, which gets a label.
+        if let Some((name, _)) = image.split_once('@')
+            && VersionId::from(running.as_str()).is_digest()
+        {
+            let digest = running.split_once('@').map_or("", |(_, digest)| digest);
+            let short = format!("{name}@{digest}");
+            return self.append_label(&running, if options.is_wide { image } else { &short });
         }
+
+        let release = self.snapshot.active_release();
+        let digest = ImageDigest::of_container(&container.name.to_string(), image, release);
+        with_digest(image, digest, options)
     }
 
     /// Returns `version`, followed by its label if it has one.
@@ -169,6 +164,14 @@ impl TargetView<'_> {
             source.as_ref(),
         );
         if tag == container.version() { None } else { Some(tag) }
+    }
+}
+
+fn with_digest(image: &str, digest: Option<ImageDigest<'_>>, options: &DisplayOptions) -> String {
+    match digest {
+        Some(digest) if options.is_wide => digest.describe_in_full(image),
+        Some(digest) => digest.describe(image),
+        None => image.to_owned(),
     }
 }
 
