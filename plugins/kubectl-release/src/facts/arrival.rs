@@ -99,6 +99,11 @@ impl WorkloadState {
         }
     }
 
+    /// Whether the operator has not seen the workload's present image yet.
+    pub fn is_status_stale(&self) -> bool {
+        self.is_status_stale
+    }
+
     /// Whether all pods are of the present template and available, and none has a problem.
     pub fn is_settled(&self) -> bool {
         let has_all_pods = self.rollout.as_ref().is_none_or(RolloutFacts::is_settled);

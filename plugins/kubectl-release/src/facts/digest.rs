@@ -36,7 +36,8 @@ impl<'a> ImageDigest<'a> {
     pub fn of_container(name: &str, image: &'a str, release: Option<&'a Release>) -> Option<Self> {
         let is_same_image = |recorded: &String| without_digest(recorded) == image;
         let record = release.map(images).unwrap_or_default().iter().find(|record| {
-            record.container == name && record.stored.iter().chain([&record.asked]).any(is_same_image)
+            record.container == name
+                && record.stored.iter().chain([&record.asked]).any(is_same_image)
         });
         Self::new(image, record.and_then(|record| record.digest.as_deref()))
     }

@@ -22,6 +22,7 @@ pub mod pause;
 pub mod pipeline;
 pub mod plan;
 pub mod pods;
+pub mod policy_refusal;
 pub mod serving;
 pub mod setup;
 pub mod short_tag;

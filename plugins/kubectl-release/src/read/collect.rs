@@ -66,7 +66,7 @@ impl Cluster {
             Box::pin(self.add_write_access(&mut snapshot)).await;
         }
         if parts.member_snapshots {
-            snapshot.members = Box::pin(self.read_members(&snapshot, parts.rollbacks)).await;
+            snapshot.members = Box::pin(self.read_members(&snapshot, parts)).await;
         }
         if parts.surroundings && snapshot.target().is_some() {
             Box::pin(self.add_surroundings(&mut snapshot)).await;
@@ -78,13 +78,18 @@ impl Cluster {
     }
 
     /// Returns a copy of `snapshot`, followed by a snapshot of each other member of its group.
-    async fn read_members(&self, snapshot: &Snapshot, with_rollbacks: bool) -> Vec<Snapshot> {
+    async fn read_members(&self, snapshot: &Snapshot, asked: SnapshotParts) -> Vec<Snapshot> {
         let members = snapshot.group.iter().flat_map(|group| group.members.items());
         let names = members.map(|member| member.target.value.name_any());
         let names: Vec<_> = names.filter(|name| *name != snapshot.name).collect();
 
-        let parts =
-            SnapshotParts { releases: true, rollbacks: with_rollbacks, ..SnapshotParts::default() };
+        let parts = SnapshotParts {
+            releases: true,
+            rollbacks: asked.rollbacks,
+            replica_sets: asked.member_pods,
+            pods: asked.member_pods,
+            ..SnapshotParts::default()
+        };
         let reads = names.iter().map(|name| self.read_target(&snapshot.namespace, name, parts));
         let others = join_all(reads).await;
         std::iter::once(snapshot.clone()).chain(others).collect()

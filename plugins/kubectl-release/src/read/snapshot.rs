@@ -52,6 +52,8 @@ pub struct SnapshotParts {
     pub group: bool,
     /// A snapshot of each member of its group, with its Releases. Planning a rollback needs them.
     pub member_snapshots: bool,
+    /// With those snapshots, the other members' ReplicaSets and pods.
+    pub member_pods: bool,
     /// The migration's Job, and the namespace's hold.
     pub surroundings: bool,
     /// The autoscaler and the workloads left behind. Finding them lists the whole namespace.
@@ -73,6 +75,7 @@ impl SnapshotParts {
         operator: true,
         group: true,
         member_snapshots: true,
+        member_pods: false,
         surroundings: true,
         neighbours: true,
         lease: true,

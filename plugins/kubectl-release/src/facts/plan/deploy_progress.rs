@@ -19,6 +19,7 @@ use super::{Members, followed_containers};
 use crate::{
     facts::{
         arrival::{Arrival, WorkloadState, describe_failure},
+        policy_refusal::is_refused_by_policy,
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -44,6 +45,8 @@ pub enum DeployProgress {
     Displaced,
     /// Why the version will not be deployed.
     NotBegun(String),
+    /// An admission policy refuses the update with this message, and may soon accept it.
+    Refused(String),
     UnderWay,
     Healthy,
 }
@@ -123,7 +126,12 @@ impl<'a> Members<'a> {
 
         match TargetSummary::from_status(member.status()).stalled {
             Some(stall) if wants(member, release) && stall.reason.is_some_and(stops_the_update) => {
-                DeployProgress::Failed(format!("{}; Belay keeps trying for an hour", stall.message))
+                let why = format!("{}; Belay keeps trying for an hour", stall.message);
+                if member.status().is_some_and(is_refused_by_policy) {
+                    DeployProgress::Refused(why)
+                } else {
+                    DeployProgress::Failed(why)
+                }
             }
             _ => DeployProgress::UnderWay,
         }

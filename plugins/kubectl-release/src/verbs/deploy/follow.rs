@@ -19,6 +19,7 @@ use crate::{
         arrival::describe_without_replicas,
         obstacle::TroubledPod,
         plan::{Awaited, DeployProgress, Members},
+        policy_refusal::RefusalTimer,
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -147,12 +148,16 @@ pub(super) async fn until_healthy(
     let version = awaited.version;
     let mut last_state = String::new();
     let mut displaced_since = None;
+    let mut refusal_timer = RefusalTimer::default();
+    // The member that an admission policy refused at the last reading, and what to say about it.
+    let mut refused = None;
     while let Some(snapshot) = readings.next().await {
         let members = members_of(&snapshot, target, session.out.now());
         let Some((progress, member)) = members.progress(awaited) else { continue };
         if progress != DeployProgress::Displaced {
             displaced_since = None;
         }
+        refused = None;
 
         let result = match progress {
             DeployProgress::Healthy => {
@@ -161,6 +166,19 @@ pub(super) async fn until_healthy(
             }
             DeployProgress::Failed(why) => format!("{version} has failed: {why}"),
             DeployProgress::NotBegun(why) => format!("{version} is not deployed: {why}"),
+            DeployProgress::Refused(why) => {
+                let result = format!("{version} is not deployed: {why}");
+                if !refusal_timer.has_run_out(Instant::now()) {
+                    let state = format!("{version} waits: {why}");
+                    if state != last_state {
+                        print_state(member, &state, args, session)?;
+                        last_state = state;
+                    }
+                    refused = Some((member.clone(), result));
+                    continue;
+                }
+                result
+            }
             DeployProgress::Displaced => {
                 // The other command takes its request back within this time, unless it was stopped.
                 if displaced_since.get_or_insert_with(Instant::now).elapsed() < 2 * WAIT_FOR_ANSWER
@@ -178,18 +196,30 @@ pub(super) async fn until_healthy(
             }
         };
 
-        print_state(member, &result, args, session)?;
-        session.out.print_note(format!("hint: {}", member.command(NextStep::Status)))?;
-        return Ok(Exit::Bad);
+        return print_failure(member, &result, args, session);
     }
 
     if let Some(failure) = &readings.failure {
         return Err(unknown_outcome(ErrorClass::Timeout, failure, target, args));
     }
+    if let Some((member, result)) = refused {
+        return print_failure(&member, &result, args, session);
+    }
     let seconds = args.wait.unwrap_or_default().as_secs();
     let message = format!("{version} has not become healthy within {seconds}s");
     Err(Error::new(ErrorClass::Timeout, message)
         .with_hint(format!("it goes on: {}", target.command(NextStep::Watch))))
+}
+
+fn print_failure(
+    member: &Snapshot,
+    result: &str,
+    args: &DeployArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    print_state(member, result, args, session)?;
+    session.out.print_note(format!("hint: {}", member.command(NextStep::Status)))?;
+    Ok(Exit::Bad)
 }
 
 /// Calls the version healthy only if a pod runs it, and names the members without replicas.
@@ -211,8 +241,12 @@ fn print_success(
         }
     }
 
-    if has_pods || !lacks_replicas {
+    if has_pods {
         print_state(snapshot, &format!("{version} is healthy"), args, session)?;
+    } else if !lacks_replicas {
+        // Only a CronJob outside a group has neither.
+        let state = format!("{version} is in place; the next Job runs it");
+        print_state(snapshot, &state, args, session)?;
     }
     Ok(())
 }

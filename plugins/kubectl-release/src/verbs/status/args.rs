@@ -26,8 +26,8 @@ Examples:
   kubectl release status -o jsonpath='{range .items[*]}{.metadata.name}{\"\\n\"}{end}'
 
 Exit codes: 3 if the target is Failed, RolledBack or Stalled, or with --exit-code if any target is
-not Ready or no operator runs. With --for: 3 if that version fails, is replaced or will not be
-deployed. 124 if --timeout passed.")]
+not Ready or no operator runs. With --for: 3 if that version fails on any member of the group, is
+replaced or will not be deployed. 124 if --timeout passed.")]
 pub struct StatusArgs {
     /// Name of the target; default: all in the namespace
     pub name: Option<String>,
@@ -65,7 +65,7 @@ pub struct StatusArgs {
     /// Watch until the target reaches this state
     #[arg(long, value_enum, requires = "name", value_name = "CONDITION")]
     pub until: Option<Until>,
-    /// With --until ready or rolled-out: wait for exactly this tag or digest
+    /// With --until ready or rolled-out: wait for exactly this tag or digest, on the whole group
     #[arg(long = "for", requires = "until", value_name = "TAG|DIGEST")]
     pub awaited: Option<String>,
     /// Time limit for --watch and --until

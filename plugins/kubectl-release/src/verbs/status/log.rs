@@ -19,9 +19,18 @@ pub(super) struct ChangeLog {
     last_content: Option<String>,
     /// The change of version at the time of the last line, such as `1.9.2 -> 2.0.0`.
     last_change: Option<String>,
+    /// What the wait last lacked of the target's group.
+    group_wait: Option<String>,
 }
 
 impl ChangeLog {
+    /// Says why the wait goes on although the target itself is done, unless that is a repetition.
+    pub(super) fn next_note_on_group(&mut self, wait: Option<&str>) -> Option<String> {
+        let wait = wait.filter(|wait| self.group_wait.as_deref() != Some(wait))?;
+        self.group_wait = Some(wait.to_owned());
+        Some(format!("note: the wait goes on, because {wait}"))
+    }
+
     /// Returns the next line, unless it repeats the previous one.
     pub(super) fn next_line(
         &mut self,

@@ -47,8 +47,8 @@ enum Presentation {
 /// How a watch ends.
 struct Ending {
     exit: Exit,
-    /// Why the state or the version of `--for` will not arrive, or that no pod runs it.
-    note: Option<String>,
+    /// Why the state or the version of `--for` will not arrive, or what was not checked.
+    notes: Vec<String>,
 }
 
 /// Reads the parts that earlier frames skip, because the final frame's advice depends on the other
@@ -72,13 +72,14 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    // Helm's records are read only for the final frame. `--for` needs the group, because another
-    // member can keep the version from arriving.
+    // Helm's records are read only for the final frame. `--for` needs the group, because the
+    // version must arrive on every member.
     let parts = SnapshotParts {
         releases: true,
         replica_sets: true,
         pods: true,
-        group: args.awaited.is_some(),
+        member_snapshots: args.awaited.is_some(),
+        member_pods: true,
         lease: true,
         ..SnapshotParts::default()
     };
@@ -126,9 +127,13 @@ pub(super) async fn run(
 
         presentation.print_outages(mem::take(&mut outage_notes), session)?;
         presentation.show(&snapshot, ending.as_ref(), args, session)?;
-        if let Some(Ending { exit, note }) = ending {
-            session.out.print_notes(note)?;
+        if let Some(Ending { exit, notes }) = ending {
+            session.out.print_notes(notes)?;
             return Ok(exit);
+        }
+        if let Presentation::Log(log) = &mut presentation {
+            let wait = awaited.as_ref().and_then(AwaitedVersion::describe_wait_for_group);
+            session.out.print_notes(log.next_note_on_group(wait))?;
         }
 
         match refresh.next().await {
@@ -250,12 +255,12 @@ fn decide_ending(
         None => {
             let exit = exit_code(&view.summary, args.until)?;
             let why = why_read_only(&view.status).filter(|_| exit == Exit::Bad);
-            Ending { exit, note: why.map(str::to_owned) }
+            Ending { exit, notes: why.into_iter().map(str::to_owned).collect() }
         }
         Some(awaited) => match awaited.check(view, Instant::now(), deadline) {
             Arrival::Pending => return None,
-            Arrival::Arrived => Ending { exit: Exit::Done, note: awaited.note_on_arrival(view) },
-            Arrival::Failed(why) => Ending { exit: Exit::Bad, note: Some(why) },
+            Arrival::Arrived => Ending { exit: Exit::Done, notes: awaited.notes_on_arrival(view) },
+            Arrival::Failed(why) => Ending { exit: Exit::Bad, notes: vec![why] },
         },
     };
 

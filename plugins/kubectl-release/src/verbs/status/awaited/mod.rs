@@ -4,6 +4,10 @@
 //! The wait usually begins before the operator has seen that version. If a pipeline pushes 1.1.0,
 //! the target is still Ready at 1.0.0, or Failed at 1.0.1. Neither state may end the wait.
 
+mod group;
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
 use belay_api::{
@@ -21,9 +25,9 @@ use belay_engine::{
     order::Order,
     version::VersionId,
 };
-use kube::ResourceExt as _;
 use tokio::time::Instant;
 
+use self::group::{GroupState, OtherMembers, on_member};
 use super::{
     args::{StatusArgs, Until},
     view::TargetView,
@@ -34,6 +38,7 @@ use crate::{
         arrival::{Arrival, WorkloadState, describe_without_replicas},
         history::image_tag,
         obstacle::{describe_gate, note_message, selected_candidate, why_read_only},
+        policy_refusal::{RefusalTimer, is_refused_by_policy},
         summary::TargetSummary,
     },
     read::Fact,
@@ -58,10 +63,18 @@ pub(super) enum Deadline {
     Passed,
 }
 
-/// Another member of the target's group.
-struct OtherMember<'a> {
-    name: String,
+/// One reading of the target, or of another member of its group.
+struct Reading<'a> {
     status: &'a TargetStatus,
+    workload: WorkloadState,
+    releases: Vec<&'a Release>,
+}
+
+impl<'a> Reading<'a> {
+    fn active(&self) -> Option<&'a Release> {
+        let name = self.status.active.as_deref()?;
+        self.releases.iter().copied().find(|release| history::name(release) == name)
+    }
 }
 
 /// The version that a wait is for, and what the wait has seen so far.
@@ -84,11 +97,14 @@ pub(super) struct AwaitedVersion {
     digest_before_push: Option<String>,
     /// Since when the operator has been running and able to read the source, during this wait.
     polled_since: Option<Instant>,
+    refusal_timer: RefusalTimer,
+    group: GroupState,
 }
 
 /// How far a wait has come.
 #[derive(Clone, Copy)]
 struct WaitProgress {
+    now: Instant,
     /// For how long the operator has been polling.
     elapsed: Duration,
     poll_interval: Duration,
@@ -177,6 +193,7 @@ impl AwaitedVersion {
 
         let operator = snapshot.lease.for_status(Some(status)).and_then(Fact::value);
         let progress = WaitProgress {
+            now,
             elapsed: now - *self.polled_since.get_or_insert(now),
             poll_interval: operator
                 .and_then(|operator| operator.poll_interval)
@@ -185,26 +202,30 @@ impl AwaitedVersion {
         };
 
         self.order = view.order();
-        let releases: Vec<_> = snapshot.releases.values().collect();
-        let mut others = Vec::new();
-        for member in snapshot.group.iter().flat_map(|group| group.members.items()) {
-            let name = member.target.value.name_any();
-            if let Some(status) = member.status()
-                && name != snapshot.name
-            {
-                others.push(OtherMember { name, status });
-            }
-        }
-
-        let workload = WorkloadState::from_snapshot(snapshot, &self.prefix);
-        match self.judge(status, &workload, &releases, &others, progress) {
+        let target = Reading {
+            status,
+            workload: WorkloadState::from_snapshot(snapshot, &self.prefix),
+            releases: snapshot.releases.values().collect(),
+        };
+        let others = OtherMembers::from_snapshot(snapshot, &self.prefix);
+        match self.judge(&target, &others, progress) {
             Arrival::Failed(why) => Arrival::Failed(format!("{} {why}", self.text)),
             arrival => arrival,
         }
     }
 
+    /// Says what the wait lacks of the group, if the target itself had the version at the last
+    /// check.
+    pub(super) fn describe_wait_for_group(&self) -> Option<&str> {
+        self.group.lacking.as_deref()
+    }
+
     /// Says what keeps the version from being ready, for the message at a timeout.
     pub(super) fn describe_wait(&self, view: &TargetView<'_>) -> String {
+        if let Some(lacking) = self.describe_wait_for_group() {
+            return lacking.to_owned();
+        }
+
         let status = &view.status;
         let release = view.snapshot.releases.values().find(|release| self.matches_release(release));
         let candidate = self.find_candidate(status, release);
@@ -285,42 +306,66 @@ impl AwaitedVersion {
             && digest.is_some_and(|digest| digest.starts_with(&self.text))
     }
 
-    /// Judges one reading of the target.
+    /// Judges one reading of the target and of its group.
     fn judge(
         &mut self,
-        status: &TargetStatus,
-        workload: &WorkloadState,
-        releases: &[&Release],
-        others: &[OtherMember<'_>],
+        target: &Reading<'_>,
+        others: &OtherMembers<'_>,
         progress: WaitProgress,
     ) -> Arrival {
-        let summary = TargetSummary::from_status(Some(status));
-        let mut matching = releases.iter().copied().filter(|release| self.matches_release(release));
-        let is_active =
-            |release: &&Release| status.active.as_deref() == Some(history::name(release));
-        let active = matching.clone().find(is_active);
-        let release = matching.next();
-        if let Some(why) = self.describe_refusal_in_group(others, release, active) {
+        let active = target.active().filter(|active| self.matches_release(active));
+        let release = target.releases.iter().copied().find(|release| self.matches_release(release));
+        if let Some(why) = self.describe_refusal_in_group(&others.listed, release, active) {
             return Arrival::Failed(why);
         }
 
-        let current = status.current.clone().unwrap_or_default();
+        let current = target.status.current.clone().unwrap_or_default();
         let running = current.tag.unwrap_or_default();
-        if active.is_some()
+        let own = if active.is_some()
             || self.matches_version(&running)
             || self.matches_digest(current.digest.as_ref())
         {
             self.was_seen = true;
-            let arrival = self.judge_rollout(&summary, workload, active);
-            let may_arrive = workload.needs_no_verdict(active)
-                || (self.ends_when_rolled_out && summary.is_rolled_out());
-            return match why_read_only(status) {
-                Some(why) if arrival == Arrival::Pending && !may_arrive => {
-                    Arrival::Failed(format!("is not judged: {why}"))
-                }
-                _ => arrival,
-            };
+            self.judge_running(target, active, !others.read.is_empty())
+        } else {
+            self.judge_absence(target, release, &running, progress)
+        };
+
+        if matches!(own, Arrival::Failed(_)) {
+            return own;
         }
+        self.judge_group(own, active.or(release), others, progress)
+    }
+
+    /// Judges a target or a member whose workload has the awaited version.
+    fn judge_running(
+        &self,
+        reading: &Reading<'_>,
+        active: Option<&Release>,
+        is_group_read: bool,
+    ) -> Arrival {
+        let Reading { status, workload, .. } = reading;
+        let summary = TargetSummary::from_status(Some(status));
+        let arrival = self.judge_rollout(&summary, workload, active, is_group_read);
+        let may_arrive = workload.needs_no_verdict(active)
+            || (self.ends_when_rolled_out && summary.is_rolled_out());
+        match why_read_only(status) {
+            Some(why) if arrival == Arrival::Pending && !may_arrive => {
+                Arrival::Failed(format!("is not judged: {why}"))
+            }
+            _ => arrival,
+        }
+    }
+
+    /// Judges a target that runs another version.
+    fn judge_absence(
+        &mut self,
+        target: &Reading<'_>,
+        release: Option<&Release>,
+        running: &str,
+        progress: WaitProgress,
+    ) -> Arrival {
+        let status = target.status;
         if let Some(why) = why_read_only(status) {
             return Arrival::Failed(format!("is not deployed: {why}"));
         }
@@ -328,7 +373,7 @@ impl AwaitedVersion {
         let candidate = self.find_candidate(status, release);
         let refusal =
             candidate.and_then(describe_refusal).or_else(|| self.describe_block(status, release));
-        if let Some(why) = refusal.or_else(|| describe_stall(&summary, candidate)) {
+        if let Some(why) = refusal.or_else(|| self.describe_stall(status, candidate, progress)) {
             return Arrival::Failed(why);
         }
 
@@ -338,8 +383,8 @@ impl AwaitedVersion {
         let replacement = if self.is_fixed_tag {
             self.replacement_of_digest(status, is_coming, progress)
         } else {
-            let active_tag = releases.iter().copied().find(is_active).map(history::tag);
-            self.replacement_of_tag(status, release, active_tag.unwrap_or(&running))
+            let active_tag = target.active().map(history::tag);
+            self.replacement_of_tag(status, release, active_tag.unwrap_or(running))
         };
 
         match replacement {
@@ -356,21 +401,33 @@ impl AwaitedVersion {
         }
     }
 
-    /// Says which other member has blocked the version, or is on hold before the version is active.
-    fn describe_refusal_in_group(
-        &self,
-        others: &[OtherMember<'_>],
-        release: Option<&Release>,
-        active: Option<&Release>,
+    /// Describes a stall that keeps the awaited version from being deployed. Other stalls concern
+    /// the version that ran before, and the push may end them.
+    fn describe_stall(
+        &mut self,
+        status: &TargetStatus,
+        candidate: Option<&CandidateStatus>,
+        progress: WaitProgress,
     ) -> Option<String> {
-        for OtherMember { name, status } in others {
-            let hold = match self.find_candidate(status, release) {
-                Some(candidate) if active.is_none() => describe_refusal_at(candidate, Gate::Hold),
-                _ => None,
-            };
-            if let Some(why) = self.describe_block(status, release).or(hold) {
-                return Some(format!("{why} (on {name}, a member of its group)"));
-            }
+        let cause = TargetSummary::from_status(Some(status)).stalled?;
+        let stops_version = match cause.reason {
+            Some(StalledReason::InvalidConfig) => true,
+            // The operator keeps asking the source, and goes on as soon as that answers.
+            Some(StalledReason::SourceUnavailable) => false,
+            Some(reason) if reason.is_ended_by_update() => false,
+            // Any other stall counts only once the operator has seen the version.
+            _ => candidate.is_some(),
+        };
+        if !stops_version {
+            return None;
+        }
+
+        let why = format!("is not deployed: {}", cause.sentence());
+        if !is_refused_by_policy(status) {
+            return Some(why);
+        }
+        if self.refusal_timer.has_run_out(progress.now) || progress.deadline == Deadline::Passed {
+            return Some(format!("{why}; the operator keeps trying"));
         }
         None
     }
@@ -433,6 +490,7 @@ impl AwaitedVersion {
         summary: &TargetSummary,
         workload: &WorkloadState,
         active: Option<&Release>,
+        is_group_read: bool,
     ) -> Arrival {
         // A healthy version ends the wait even if the target is on hold or a later version has a
         // problem. There are two exceptions. A group that is still progressing may yet roll this
@@ -448,6 +506,10 @@ impl AwaitedVersion {
         match workload.judge(summary, active) {
             Arrival::Failed(why) => return Arrival::Failed(format!("failed: {why}")),
             Arrival::Arrived if !is_unfinished => return Arrival::Arrived,
+            // A healthy member is `Rolling` for as long as a CronJob of its group is behind.
+            Arrival::Arrived if self.ends_when_rolled_out && is_group_read => {
+                return Arrival::Arrived;
+            }
             Arrival::Arrived | Arrival::Pending => {}
         }
         if self.ends_when_rolled_out && summary.is_rolled_out() && workload.is_settled() {
@@ -465,10 +527,30 @@ impl AwaitedVersion {
         Arrival::Pending
     }
 
-    /// Says so if the version has arrived on a workload without replicas.
-    pub(super) fn note_on_arrival(&self, view: &TargetView<'_>) -> Option<String> {
-        let state = describe_without_replicas(view.snapshot, &self.prefix)?;
-        Some(format!("note: {} {state}", self.text))
+    /// Says what a successful wait has not checked: workloads without replicas, and members that it
+    /// could not read.
+    pub(super) fn notes_on_arrival(&self, view: &TargetView<'_>) -> Vec<String> {
+        let Self { text, prefix, .. } = self;
+        let snapshot = view.snapshot;
+        let mut notes = Vec::new();
+        if let Some(state) = describe_without_replicas(snapshot, prefix) {
+            notes.push(format!("note: {text} {state}"));
+        }
+
+        if let Some(why) = &self.group.failure {
+            let name = &snapshot.name;
+            notes.push(format!(
+                "note: only {name} was judged, because the other members of its group, if it has \
+                 any, could not be read: {why}"
+            ));
+            return notes;
+        }
+        for member in snapshot.members.iter().filter(|member| member.name != snapshot.name) {
+            if let Some(state) = describe_without_replicas(member, prefix) {
+                notes.push(on_member(&format!("note: {text} {state}"), &member.name));
+            }
+        }
+        notes
     }
 }
 
@@ -505,176 +587,4 @@ fn describe_refusal(candidate: &CandidateStatus) -> Option<String> {
     }
 
     Some(format!("is not deployed: {}", describe_gate(candidate)?))
-}
-
-/// Describes a stall that keeps the awaited version from being deployed. Other stalls concern the
-/// version that ran before, and the push may end them.
-fn describe_stall(summary: &TargetSummary, candidate: Option<&CandidateStatus>) -> Option<String> {
-    let cause = summary.stalled.as_ref()?;
-    let stops_version = match cause.reason {
-        Some(StalledReason::InvalidConfig) => true,
-        // The operator keeps asking the source, and goes on as soon as that answers.
-        Some(StalledReason::SourceUnavailable) => false,
-        Some(reason) if reason.is_ended_by_update() => false,
-        // Any other stall counts only once the operator has seen the version.
-        _ => candidate.is_some(),
-    };
-    if stops_version { Some(format!("is not deployed: {}", cause.sentence())) } else { None }
-}
-
-#[cfg(test)]
-mod tests {
-    use rstest::rstest;
-    use serde_json::json;
-
-    use super::*;
-
-    /// Builds a status from `RUNNING READY[:STALL] CANDIDATE[:GATE]…`. A capital letter stands for
-    /// a digest of `main`. The gate `!` stands for a block of a version that need not be a
-    /// candidate.
-    fn status(words: &str) -> TargetStatus {
-        let version = |word: &str| match word.len() {
-            1 => format!("main@sha256:{}", word.to_lowercase().repeat(12)),
-            _ => word.to_owned(),
-        };
-        let mut words = words.split(' ').map(|word| word.split_once(':').unwrap_or((word, "")));
-        let (running, _) = words.next().unwrap();
-        let (ready, stall) = words.next().unwrap();
-
-        let condition = |type_: &str, reason: &str| {
-            json!({
-                "type": type_, "status": "True", "reason": reason, "message": "",
-                "lastTransitionTime": "2026-01-01T00:00:00Z",
-            })
-        };
-        let mut conditions = vec![condition("Ready", ready)];
-        if !stall.is_empty() {
-            conditions.push(condition(ready, stall));
-        }
-
-        let candidate = |(tag, gate): (&str, &str)| {
-            let gate = if gate.is_empty() { None } else { Some(gate) };
-            json!({ "tag": version(tag), "gate": gate })
-        };
-        let (blocked, candidates): (Vec<_>, Vec<_>) = words.partition(|(_, gate)| *gate == "!");
-        let candidates: Vec<_> = candidates.into_iter().map(candidate).collect();
-        let block =
-            |(tag, _): &(&str, &str)| json!({ "from": version(tag), "reason": "RolloutFailed" });
-        let blocked: Vec<_> = blocked.iter().map(block).collect();
-
-        let status = json!({
-            "current": { "tag": version(running) },
-            "candidates": candidates,
-            "blocked": blocked,
-            "conditions": conditions,
-        });
-        serde_json::from_value(status).unwrap()
-    }
-
-    #[rstest]
-    #[case::with_algorithm("sha256:42abcde", true)]
-    #[case::without_algorithm("42abcde", true)]
-    #[case::another_digest("42abcdd", false)]
-    #[case::build_number("42", false)]
-    #[case::too_few_digits("sha256:42", false)]
-    fn only_seven_or_more_digits_name_an_index(#[case] text: &str, #[case] expected: bool) {
-        let awaited = AwaitedVersion { text: text.to_owned(), ..AwaitedVersion::default() };
-
-        assert_eq!(awaited.matches_index("sha256:42abcdef0123"), expected);
-    }
-
-    /// The statuses are ten seconds apart, as the polls are, and only the last may end the wait.
-    /// `=` repeats the previous status, and `|` adds the status of another member.
-    #[rstest]
-    #[case::arrives(
-        "1.1.0",
-        "1.0.0 Ready, 1.0.0 Ready v1.1.0:Age, 1.1.0 Progressing:Baking, 1.1.0 Ready",
-        Some(true)
-    )]
-    #[case::after_a_failure(
-        "1.2.0",
-        "1.0.0 RolledBack 1.1.0:Blocked, 1.1.0 Stalled:Broken 1.2.0, 1.2.0 Ready",
-        Some(true)
-    )]
-    #[case::fails("1.1.0", "1.1.0 Progressing:Rolling, 1.0.0 Progressing:RollingBack", Some(false))]
-    #[case::fails_and_stays(
-        "1.1.0",
-        "1.1.0 Progressing:Rolling, 1.1.0 Stalled:Broken",
-        Some(false)
-    )]
-    #[case::blocked_before("1.1.0", "1.0.0 RolledBack 1.1.0:Blocked", Some(false))]
-    #[case::outranked("1.1.0", "1.0.0 Ready, 1.0.0 Ready 1.2.0 1.1.0:Outranked", Some(false))]
-    #[case::passed("1.1.0", "1.2.0 Ready", Some(false))]
-    #[case::out_of_range("2.0.0", "1.0.0 Ready 2.0.0:Range", Some(false))]
-    #[case::held("1.1.0", "1.0.0 Held, 1.0.0 Held 1.1.0:Hold", Some(false))]
-    #[case::stalled(
-        "1.1.0",
-        "1.0.0 Stalled:BreakerOpen, 1.0.0 Stalled:BreakerOpen 1.1.0",
-        Some(false)
-    )]
-    #[case::digest(
-        "sha256:bbbbbbbbbbbb",
-        "A Ready A:Lower, A Ready B, B Progressing:Rolling C:InFlight, B Ready",
-        Some(true)
-    )]
-    #[case::not_yet("bbbbbbb", "A RolledBack C:Blocked, A RolledBack C:Blocked", None)]
-    #[case::never_seen("bbbbbbb", "A Ready A:Lower, A Ready C", Some(false))]
-    #[case::blocked_and_left("bbbbbbb", "A Ready B:! C:Approval", Some(false))]
-    #[case::replaced_before("bbbbbbb", "C Ready C:Lower, =, =, =, =", Some(false))]
-    #[case::pushed_just_in_time("bbbbbbb", "C Ready C:Lower, =, =, =, C Ready B", None)]
-    #[case::no_longer_the_latest("1.1.0", "1.0.0 Ready 1.2.0:Approval, =, =, =, =", Some(false))]
-    #[case::not_yet_the_latest("1.3.0", "1.0.0 Ready 1.2.0:Approval, =, =, =, =", None)]
-    #[case::blocked_on_a_member(
-        "1.1.0",
-        "1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 Ready 1.1.0:WaitingForImage, \
-         1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 RolledBack 1.1.0:Blocked",
-        Some(false)
-    )]
-    #[case::runs_here_only("1.1.0", "1.1.0 Ready | 1.0.0 RolledBack 1.1.0:!", Some(false))]
-    #[case::held_on_a_member(
-        "1.1.0",
-        "1.0.0 Ready 1.1.0:WaitingForGroup | 1.0.0 Held 1.1.0:Hold",
-        Some(false)
-    )]
-    #[case::retried_on_a_member(
-        "1.1.0",
-        "1.1.0 Ready | 1.1.0 Ready 1.1.0:Lower 1.1.0:!",
-        Some(true)
-    )]
-    #[case::left_while_waiting("bbbbbbb", "A Ready B:InFlight, A Ready C:InFlight", Some(false))]
-    fn only_the_awaited_version_ends_the_wait(
-        #[case] text: &str,
-        #[case] statuses: &str,
-        #[case] expected: Option<bool>,
-    ) {
-        let is_fixed_tag = !text.contains('.');
-        let mut awaited =
-            AwaitedVersion { text: text.to_owned(), is_fixed_tag, ..AwaitedVersion::default() };
-
-        let mut arrival = Arrival::Pending;
-        let mut last = "";
-        for (second, words) in (0..).step_by(10).zip(statuses.split(", ")) {
-            assert_eq!(arrival, Arrival::Pending, "before {words}");
-            last = if words == "=" { last } else { words };
-            let statuses: Vec<_> = last.split(" | ").map(status).collect();
-            let others: Vec<_> = statuses[1..]
-                .iter()
-                .map(|status| OtherMember { name: String::new(), status })
-                .collect();
-            let progress = WaitProgress {
-                elapsed: Duration::from_secs(second),
-                poll_interval: Duration::from_secs(10),
-                deadline: Deadline::Ahead,
-            };
-            arrival =
-                awaited.judge(&statuses[0], &WorkloadState::default(), &[], &others, progress);
-        }
-
-        let has_arrived = match arrival {
-            Arrival::Pending => None,
-            Arrival::Arrived => Some(true),
-            Arrival::Failed(_) => Some(false),
-        };
-        assert_eq!(has_arrived, expected, "{arrival:?}");
-    }
 }

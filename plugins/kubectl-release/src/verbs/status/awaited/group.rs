@@ -1,0 +1,230 @@
+//! Extends a wait to the other members of the target's group.
+//!
+//! A release can break one member and leave the named one healthy. The whole group is then rolled
+//! back, so the version has arrived only once it has arrived on every member.
+
+use std::time::Duration;
+
+use belay_api::{
+    AnnotationPrefix, Release,
+    target::{Gate, StalledReason, TargetStatus},
+};
+use belay_engine::history::{self, is_same_tag};
+use kube::ResourceExt as _;
+use tokio::time::Instant;
+
+use super::{AwaitedVersion, Reading, WaitProgress, describe_refusal_at};
+use crate::{
+    facts::{
+        arrival::{Arrival, WorkloadState},
+        obstacle::TroubledPod,
+        summary::TargetSummary,
+    },
+    read::Snapshot,
+};
+
+/// For how long a wait expects members that it has read before to become readable again. One lost
+/// request must not let a version pass.
+const REREAD_ALLOWANCE: Duration = Duration::from_secs(30);
+
+/// Another member, as the list of the group shows it.
+pub(super) struct ListedMember<'a> {
+    pub(super) name: String,
+    pub(super) status: &'a TargetStatus,
+}
+
+/// Another member, with all that is needed to judge it.
+pub(super) struct OtherMember<'a> {
+    pub(super) name: &'a str,
+    /// `None` until the operator has written a status.
+    pub(super) reading: Option<Reading<'a>>,
+    pub(super) is_cron_job: bool,
+    /// What it is doing, or the problem of one of its pods.
+    pub(super) state: String,
+}
+
+/// What one reading shows of the rest of the group. Without a group, both lists are empty.
+#[derive(Default)]
+pub(super) struct OtherMembers<'a> {
+    pub(super) listed: Vec<ListedMember<'a>>,
+    /// Empty if any of them could not be read.
+    pub(super) read: Vec<OtherMember<'a>>,
+    /// Why they could not be read.
+    pub(super) failure: Option<String>,
+}
+
+impl<'a> OtherMembers<'a> {
+    pub(super) fn from_snapshot(snapshot: &'a Snapshot, prefix: &AnnotationPrefix) -> Self {
+        let mut others = Self::default();
+        for member in snapshot.group.iter().flat_map(|group| group.members.items()) {
+            let name = member.target.value.name_any();
+            if let Some(status) = member.status()
+                && name != snapshot.name
+            {
+                others.listed.push(ListedMember { name, status });
+            }
+        }
+
+        others.failure = why_unread(snapshot);
+        if others.failure.is_none() {
+            let members = snapshot.members.iter().filter(|member| member.name != snapshot.name);
+            others.read =
+                members.map(|member| OtherMember::from_snapshot(member, prefix)).collect();
+        }
+        others
+    }
+}
+
+impl<'a> OtherMember<'a> {
+    fn from_snapshot(member: &'a Snapshot, prefix: &AnnotationPrefix) -> Self {
+        let reading = member.status().map(|status| Reading {
+            status,
+            workload: WorkloadState::from_snapshot(member, prefix),
+            releases: member.releases.values().collect(),
+        });
+        let state = match TroubledPod::find_all(member).first() {
+            Some(pod) => pod.line.log_line(),
+            None => TargetSummary::from_status(member.status()).sentence(),
+        };
+        let is_cron_job = member.live(prefix).is_some_and(|live| !live.has_replicas());
+        Self { name: &member.name, reading, is_cron_job, state }
+    }
+}
+
+fn why_unread(snapshot: &Snapshot) -> Option<String> {
+    // Only the workload shows whether there is a group.
+    if let Some(why) = snapshot.workload.unknown_reason() {
+        return Some(format!("read its workload: {}", why.describe()));
+    }
+    snapshot.group.as_ref()?;
+
+    let members = match snapshot.require_members() {
+        Ok(members) => members,
+        Err(error) => return Some(error.message.clone()),
+    };
+    members.iter().find_map(|member| {
+        let why = member.target.unknown_reason().or(member.workload.unknown_reason())?;
+        Some(format!("read {}: {}", member.name, why.describe()))
+    })
+}
+
+/// What a wait remembers of the rest of the group.
+#[derive(Default)]
+pub(super) struct GroupState {
+    last_read: Option<Instant>,
+    /// Why the last reading lacks the other members.
+    pub(super) failure: Option<String>,
+    /// What the wait lacks of the group, once the version has arrived on the named member.
+    pub(super) lacking: Option<String>,
+}
+
+pub(super) fn on_member(text: &str, name: &str) -> String {
+    format!("{text} (on {name}, a member of its group)")
+}
+
+impl AwaitedVersion {
+    /// Says which other member has blocked the version, or is on hold before the version is active.
+    pub(super) fn describe_refusal_in_group(
+        &self,
+        others: &[ListedMember<'_>],
+        release: Option<&Release>,
+        active: Option<&Release>,
+    ) -> Option<String> {
+        for ListedMember { name, status } in others {
+            let hold = match self.find_candidate(status, release) {
+                Some(candidate) if active.is_none() => describe_refusal_at(candidate, Gate::Hold),
+                _ => None,
+            };
+            if let Some(why) = self.describe_block(status, release).or(hold) {
+                return Some(on_member(&why, name));
+            }
+        }
+        None
+    }
+
+    /// Combines the named member's result with those of the others. `release` is the named
+    /// member's Release of the version.
+    pub(super) fn judge_group(
+        &mut self,
+        own: Arrival,
+        release: Option<&Release>,
+        others: &OtherMembers<'_>,
+        progress: WaitProgress,
+    ) -> Arrival {
+        let mut lacking = None;
+        self.group.failure.clone_from(&others.failure);
+        if let Some(why) = &others.failure {
+            let was_just_read =
+                self.group.last_read.is_some_and(|time| progress.now - time < REREAD_ALLOWANCE);
+            if was_just_read && self.is_in_group {
+                lacking = Some(format!("the rest of its group is unknown: {why}"));
+            }
+        } else {
+            self.group.last_read = Some(progress.now);
+        }
+
+        for member in &others.read {
+            match self.judge_member(member, release, progress) {
+                Arrival::Failed(why) => return Arrival::Failed(on_member(&why, member.name)),
+                Arrival::Pending if lacking.is_none() => {
+                    let OtherMember { name, state, .. } = member;
+                    lacking = Some(format!("it has not arrived on {name} yet: {state}"));
+                }
+                Arrival::Pending | Arrival::Arrived => {}
+            }
+        }
+
+        self.group.lacking = lacking.filter(|_| own == Arrival::Arrived);
+        if self.group.lacking.is_some() { Arrival::Pending } else { own }
+    }
+
+    fn judge_member(
+        &mut self,
+        member: &OtherMember<'_>,
+        release: Option<&Release>,
+        progress: WaitProgress,
+    ) -> Arrival {
+        // A CronJob gets the version only after the others' bake.
+        let is_optional = member.is_cron_job && self.ends_when_rolled_out;
+        let not_begun = if is_optional { Arrival::Arrived } else { Arrival::Pending };
+        let Some(reading) = &member.reading else { return not_begun };
+
+        if !self.runs_on_member(reading, release) {
+            // One member's refusal keeps the whole group where it is. Its other stalls may concern
+            // the version before.
+            let stall = TargetSummary::from_status(Some(reading.status)).stalled;
+            let candidate = self.find_candidate(reading.status, release);
+            if stall.is_some_and(|stall| stall.reason == Some(StalledReason::ApplyRefused))
+                && let Some(why) = self.describe_stall(reading.status, candidate, progress)
+            {
+                return Arrival::Failed(why);
+            }
+            return not_begun;
+        }
+
+        if is_optional {
+            return Arrival::Arrived;
+        }
+        if reading.workload.is_status_stale() {
+            return Arrival::Pending;
+        }
+        let is_group_read = true;
+        self.judge_running(reading, reading.active(), is_group_read)
+    }
+
+    /// The members' images can differ, and so can their tags and digests. But their Releases of one
+    /// version have the same tag.
+    fn runs_on_member(&self, member: &Reading<'_>, release: Option<&Release>) -> bool {
+        match (member.active(), release) {
+            (Some(active), Some(release)) => {
+                is_same_tag(history::tag(active), history::tag(release))
+            }
+            (Some(active), None) => self.matches_release(active),
+            (None, _) => {
+                let current = member.status.current.as_ref();
+                let tag = current.and_then(|current| current.tag.as_deref());
+                tag.is_some_and(|tag| self.matches_tag(tag, release))
+            }
+        }
+    }
+}
