@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use crate::facts::live::{shorten_digest, tag};
 
-pub(super) const RESTARTED: &str = "restarted";
 /// The label that the Deployment controller adds to each template.
 pub const HASH_LABEL: &str = "pod-template-hash";
+/// Fields beyond this number are only counted, unless they are shown with their values.
 const MAX_FIELDS: usize = 8;
 /// If one of these is added or removed as a whole, its entries are listed all the same.
 const COLLECTIONS: [&str; 7] =
@@ -26,15 +26,31 @@ struct Field<'t> {
     new: &'t Value,
 }
 
+struct DescribedField {
+    text: String,
+    has_values: bool,
+}
+
 /// Returns `None` if the templates are the same.
 pub(super) fn describe(old: &Value, new: &Value) -> Option<String> {
     let has_one_container = new["spec"]["containers"].as_array().is_some_and(|all| all.len() == 1);
     let fields = compare_templates(old, new);
+    let described: Vec<_> = fields.iter().map(|field| field.describe(has_one_container)).collect();
 
-    let shown = fields.iter().take(MAX_FIELDS);
-    let mut texts: Vec<_> = shown.map(|field| field.describe(has_one_container)).collect();
-    if fields.len() > MAX_FIELDS {
-        texts.push(format!("and {} more", fields.len() - MAX_FIELDS));
+    let with_values = described.iter().filter(|field| field.has_values).count();
+    let mut room = MAX_FIELDS.saturating_sub(with_values);
+    let mut texts = Vec::new();
+    for field in described {
+        if field.has_values {
+            texts.push(field.text);
+        } else if room > 0 {
+            room -= 1;
+            texts.push(field.text);
+        }
+    }
+
+    if texts.len() < fields.len() {
+        texts.push(format!("and {} more", fields.len() - texts.len()));
     }
     (!texts.is_empty()).then(|| texts.join(", "))
 }
@@ -42,6 +58,11 @@ pub(super) fn describe(old: &Value, new: &Value) -> Option<String> {
 pub(super) fn is_only_images(old: &Value, new: &Value) -> bool {
     let is_image = |field: &Field<'_>| field.path.last().is_some_and(|key| key == "image");
     compare_templates(old, new).iter().all(is_image)
+}
+
+pub(super) fn is_only_restart(old: &Value, new: &Value) -> bool {
+    let restarted_at = ["metadata", "annotations", RESTARTED_AT];
+    compare_templates(old, new).iter().all(|field| field.path == restarted_at)
 }
 
 /// Whether the template has a Release's images.
@@ -108,7 +129,7 @@ fn entries(value: &Value) -> Option<BTreeMap<String, &Value>> {
 
 impl Field<'_> {
     /// The name of a container that `is_alone` in its pod is left out.
-    fn describe(&self, is_alone: bool) -> String {
+    fn describe(&self, is_alone: bool) -> DescribedField {
         let path: Vec<_> = self.path.iter().map(String::as_str).collect();
         let (container, path) = match &path[..] {
             ["spec", "containers", _, rest @ ..] if is_alone && !rest.is_empty() => (None, rest),
@@ -120,19 +141,21 @@ impl Field<'_> {
 
         let is_numeric =
             [self.old, self.new].iter().all(|value| value.is_number() || value.is_null());
-        let text = match path {
-            ["annotations", RESTARTED_AT] => RESTARTED.to_owned(),
+        let (text, has_values) = match path {
+            ["annotations", RESTARTED_AT] => ("restarted".to_owned(), false),
             [list @ ("annotations" | "labels" | "env"), name] => {
-                format!("{} {name} {}", list.trim_end_matches('s'), self.verb())
+                (format!("{} {name} {}", list.trim_end_matches('s'), self.verb()), false)
             }
-            ["image"] => self.describe_image(),
+            ["image"] => (self.describe_image(), true),
             ["resources", kind @ ("limits" | "requests"), name] => {
-                format!("{kind}.{name} {}", self.values())
+                (format!("{kind}.{name} {}", self.values()), true)
             }
-            _ if is_numeric => format!("{} {}", path.join("."), self.values()),
-            _ => format!("{} {}", path.join("."), self.verb()),
+            _ if is_numeric => (format!("{} {}", path.join("."), self.values()), true),
+            _ => (format!("{} {}", path.join("."), self.verb()), false),
         };
-        container.map(|name| format!("{name}: ")).unwrap_or_default() + &text
+
+        let container = container.map(|name| format!("{name}: ")).unwrap_or_default();
+        DescribedField { text: container + &text, has_values }
     }
 
     fn verb(&self) -> &'static str {

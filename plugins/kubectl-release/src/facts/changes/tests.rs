@@ -1,7 +1,7 @@
 use rstest::rstest;
-use serde_json::{from_value, json};
+use serde_json::{Value, from_value, json};
 
-use super::*;
+use super::{revisions::EARLIER_REVISIONS, *};
 use crate::{
     facts::diagnosis::tests::at,
     read::{Fact, Object, UnknownReason},
@@ -63,6 +63,18 @@ fn only_images_resources_and_numbers_show_their_values(
     assert_eq!(difference::describe(&old, &new).unwrap_or_default(), expected);
 }
 
+#[test]
+fn only_fields_without_a_value_are_left_out_of_a_long_change() {
+    let old = template("1", "512Mi");
+    let mut new = template("2", "128Mi");
+    let variables = ('A'..='I').map(|name| json!({ "name": name, "value": SECRET }));
+    new["spec"]["containers"][0]["env"] = variables.collect();
+
+    let expected = "env A changed, env B changed, env C added, env D added, env E added, \
+                    env F added, image 1 → 2, limits.memory 512Mi → 128Mi, and 3 more";
+    assert_eq!(difference::describe(&old, &new).unwrap(), expected);
+}
+
 /// `numbers` are the revisions in which the Deployment had the template.
 fn set(numbers: &[u64], age: i64, version: &str, memory: &str) -> Value {
     let (number, earlier) = numbers.split_last().unwrap();
@@ -121,7 +133,17 @@ fn lines(snapshot: &Snapshot) -> Vec<String> {
 #[case::rolled_back(
     &[set(&[1, 3], 999, "1", "9Mi"), set(&[2], 60, "2", "9Mi")],
     &[run("1", 30, "Rollback"), run("2", 59, "Other")],
-    &["The pod template has not changed since Belay set the image:", "30s ago image 2 → 1, by Belay", "60s ago image 1 → 2"],
+    &["Latest changes of the pod template:", "30s ago image 2 → 1, by Belay", "60s ago image 1 → 2"],
+)]
+#[case::rolled_back_in_vain(
+    &[set(&[4], 30, "1", "1Mi"), set(&[3], 60, "2", "1Mi"), set(&[2], 900, "2", "9Mi")],
+    &[run("1", 30, "Rollback")],
+    &["Latest changes of the pod template (earlier templates are gone):", "30s ago image 2 → 1, by Belay", "60s ago limits.memory 9Mi → 1Mi"],
+)]
+#[case::updated(
+    &[set(&[2], 60, "2", "9Mi"), set(&[1], 999, "1", "9Mi")],
+    &[run("2", 59, "Update")],
+    &["The pod template has not changed since Belay set the image:", "60s ago image 1 → 2, by Belay"],
 )]
 #[case::set_back_while_the_operator_was_down(
     &[set(&[1, 3], 999, "1", "9Mi"), set(&[2], 60, "2", "9Mi")],
@@ -154,21 +176,76 @@ fn the_list_claims_only_what_the_replica_sets_show(
     assert_eq!(lines(&snapshot), expected);
 }
 
-#[test]
-fn a_reused_controller_revision_has_its_time_and_an_unseen_template_has_none() {
-    let revision = |number: u64, age: i64, memory: &str| {
-        json!({
-            "metadata": { "creationTimestamp": at(0), "managedFields": [{ "time": at(NOW - age) }] },
-            "revision": number,
-            "data": { "spec": { "template": template("1", memory) } },
-        })
-    };
-    let mut snapshot = snapshot(&template("1", "5Mi"), &[]);
-    let revisions = json!([revision(2, 60, "1Mi"), revision(3, 30, "9Mi")]);
-    snapshot.controller_revisions = Fact::Known(from_value(revisions).unwrap());
+/// A ControllerRevision, with the ages of its creation and of its last write.
+fn stored(number: u64, [created, written]: [i64; 2], version: &str, memory: &str) -> Value {
+    json!({
+        "metadata": {
+            "creationTimestamp": at(NOW - created),
+            "managedFields": [{ "time": at(NOW - written) }],
+        },
+        "revision": number,
+        "data": { "spec": { "template": template(version, memory) } },
+    })
+}
 
-    let expected = ["time unknown limits.memory 9Mi → 5Mi", "30s ago limits.memory 1Mi → 9Mi"];
-    assert_eq!(lines(&snapshot)[1..], expected);
+/// The workload has the template of the first ControllerRevision.
+#[rstest]
+#[case::rolled_back(
+    &[stored(4, [90, 30], "1", "1Mi"), stored(3, [60, 60], "2", "1Mi"), stored(1, [999, 999], "1", "9Mi")],
+    &[run("1", 30, "Rollback"), run("2", 60, "Update")],
+    &["Latest changes of the pod template:", "30s ago image 2 → 1, by Belay", "60s ago image 1 → 2, by Belay", "90s ago limits.memory 9Mi → 1Mi"],
+)]
+#[case::back_to_the_first(
+    &[stored(3, [999, 30], "1", "9Mi"), stored(2, [60, 60], "1", "1Mi")],
+    &[],
+    &["Latest changes of the pod template:", "30s ago limits.memory 1Mi → 9Mi", "60s ago limits.memory 9Mi → 1Mi"],
+)]
+#[case::undone_and_done_again(
+    &[stored(4, [90, 30], "1", "1Mi"), stored(3, [999, 60], "1", "9Mi")],
+    &[],
+    &["Latest changes of the pod template:", "30s ago limits.memory 9Mi → 1Mi", "60s ago limits.memory 1Mi → 9Mi", "90s ago limits.memory 9Mi → 1Mi"],
+)]
+#[case::adopted(
+    &[stored(3, [60, 5], "2", "1Mi"), stored(2, [90, 5], "1", "1Mi"), stored(1, [999, 5], "1", "9Mi")],
+    &[run("2", 60, "Update")],
+    &["The pod template has not changed since Belay set the image:", "60s ago image 1 → 2, by Belay", "90s ago limits.memory 9Mi → 1Mi"],
+)]
+#[case::adopted_after_an_undo(
+    &[stored(4, [30, 5], "1", "5Mi"), stored(3, [999, 5], "1", "9Mi"), stored(2, [90, 5], "1", "1Mi")],
+    &[],
+    &["Latest changes of the pod template:", "30s ago limits.memory 9Mi → 5Mi", "time unknown limits.memory 1Mi → 9Mi", "90s ago limits.memory 9Mi → 1Mi"],
+)]
+#[case::back_to_one_whose_successors_are_gone(
+    &[stored(9, [999, 30], "1", "9Mi"), stored(8, [60, 60], "1", "1Mi")],
+    &[],
+    &["Latest changes of the pod template (earlier templates are gone):", "30s ago limits.memory 1Mi → 9Mi"],
+)]
+fn a_stateful_set_keeps_its_rows_and_their_times(
+    #[case] revisions: &[Value],
+    #[case] releases: &[Value],
+    #[case] expected: &[&str],
+) {
+    let mut snapshot = snapshot(&revisions[0]["data"]["spec"]["template"], releases);
+    snapshot.controller_revisions = Fact::Known(from_value(revisions.into()).unwrap());
+    assert_eq!(lines(&snapshot), expected);
+}
+
+#[test]
+fn a_template_that_has_no_revision_yet_has_no_time() {
+    let mut snapshot = snapshot(&template("1", "5Mi"), &[]);
+    snapshot.replica_sets = Fact::Known(from_value(json!([set(&[1], 60, "1", "9Mi")])).unwrap());
+    assert_eq!(lines(&snapshot)[1..], ["time unknown limits.memory 9Mi → 5Mi"]);
+}
+
+#[test]
+fn a_restart_does_not_count_as_a_change_in_the_heading() {
+    let mut restarted = set(&[2], 60, "1", "9Mi");
+    restarted["spec"]["template"]["metadata"]["annotations"] =
+        json!({ "kubectl.kubernetes.io/restartedAt": "now" });
+    let mut snapshot = snapshot(&restarted["spec"]["template"], &[]);
+    let sets = json!([restarted, set(&[1], 999, "1", "9Mi")]);
+    snapshot.replica_sets = Fact::Known(from_value(sets).unwrap());
+    assert_eq!(lines(&snapshot), ["The pod template has never changed:", "60s ago restarted"]);
 }
 
 #[test]
