@@ -162,10 +162,11 @@ impl Contents {
         if let Some(repo) = &workload.repo {
             // Leave out the members of this target's group: a failure on one of them blocks the
             // version for the whole group anyway.
-            snapshot.failed_elsewhere =
-                self.releases.failed_elsewhere(&self.target_and_peers(id), repo);
-            snapshot.rolled_back_elsewhere =
-                self.releases.rolled_back(id, repo, is_other_followed_target);
+            let members = self.target_and_peers(id);
+            snapshot.failed_elsewhere = self.releases.failed_elsewhere(&members, repo);
+            snapshot.rolled_back_elsewhere = self.releases.rolled_back(id, repo, |other| {
+                is_other_followed_target(other) && !members.contains(other)
+            });
         }
     }
 

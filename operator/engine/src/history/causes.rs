@@ -47,6 +47,14 @@ pub struct Cause {
     /// The field manager that ended the run by changing the image. Absent if Belay ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_by: Option<String>,
+    /// Whether `kubectl apply` brought the version back in a manifest that `belay` had marked. The
+    /// image is then one that `belay` has read from the cluster, and not the file's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_piped: bool,
+    /// Whether `kubectl rollout undo` began the run. Its field manager has the same name as that of
+    /// `kubectl apply --server-side`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undo: bool,
 }
 
 /// The stored causes, by the run's ordinal. Belay stores a cause before the run begins.
@@ -69,7 +77,7 @@ pub(crate) fn causes_annotation(causes: &BTreeMap<i64, Cause>) -> String {
 
 impl Cause {
     pub fn new(began: Began) -> Self {
-        Self { began, group: None, changed_by: None }
+        Self { began, group: None, changed_by: None, is_piped: false, is_undo: false }
     }
 
     pub fn update(group: Option<&str>) -> Self {
@@ -103,9 +111,9 @@ impl Cause {
             active.message.strip_prefix(&words_before_group)
         });
         Self {
-            began,
             group: group.map(str::to_owned),
             changed_by: run.changed_by().map(str::to_owned),
+            ..Self::new(began)
         }
     }
 }
