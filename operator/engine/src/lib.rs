@@ -28,6 +28,7 @@ pub mod judge;
 pub mod message;
 pub mod migration;
 pub mod neighbours;
+pub mod notes;
 pub mod notification;
 pub mod observed;
 pub mod pause;
@@ -41,6 +42,6 @@ mod text;
 mod time;
 pub mod workload;
 
-pub use belay_workload::{annotations, image, order, placement, slim, version};
+pub use belay_workload::{annotations, image, legacy, order, placement, slim, version};
 /// The timestamp type that `k8s-openapi` uses.
 pub use jiff::Timestamp;

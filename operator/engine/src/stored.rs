@@ -1,17 +1,15 @@
 //! Sentences that are part of a stored format.
 //!
-//! The operator writes these into a status and recognises them in a later reconcile, possibly after
-//! an upgrade. Rewording one changes what Belay does with objects that users already have. No other
-//! message of Belay's may steer a decision: use an enum, a reason or a field.
-//!
-//! Only `history::causes` reads the sentences about why a run began or ended, and only for runs
-//! that have no stored cause. One more such sentence is public API, and so lives in `belay-api`:
-//! see `Activation::changed_by`.
+//! Older plugins and operators recognise these sentences in a status, so they must keep their
+//! wording. This version decides nothing from them: it stores each fact in a note or a field too,
+//! and only [`crate::legacy`] reads what earlier versions have stored. One more such sentence is
+//! public API, and so lives in `belay-api`: see `Activation::changed_by`.
 
-use belay_api::{AnnotationPrefix, conditions::find, target::TargetStatus};
+use belay_api::AnnotationPrefix;
 
-/// The message of a Release's `Healthy` during `spec.paused`. Any other message that a running
-/// rollout has there describes a pod.
+pub use crate::legacy::{reports_lack_of_permission, reports_outage};
+
+/// The message of a Release's `Healthy` during `spec.paused`.
 pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 
 /// Part of the message with which earlier versions of Belay stalled a target whose containers came
@@ -52,38 +50,11 @@ pub fn updated_with(group: &str) -> String {
     format!("updated with the group {group}")
 }
 
-/// Message of `Progressing`. The deadline of that rollout counts from the condition's transition
-/// time.
+/// Message of `Progressing`.
 pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
-/// Begins the last part of a message about failing pods. Only the advice depends on it.
+/// Begins the last part of a message about failing pods.
 pub const TEMPLATE_CHANGED: &str = "the pod template has changed since";
-/// The same in the messages of Belay 0.6 and earlier.
-const HELM_CHANGED_TEMPLATE: &str = "Helm has changed the pod template since";
-
-/// The part of a message which says that the pod template has changed.
-pub fn template_change(message: &str) -> Option<&str> {
-    let start = message.find(TEMPLATE_CHANGED).or_else(|| message.find(HELM_CHANGED_TEMPLATE))?;
-    message.get(start..)?.split(';').next()
-}
-
-pub(crate) fn without_template_change(message: &str) -> &str {
-    let parts = template_change(message).and_then(|change| message.split_once(change));
-    parts.map_or(message, |(failure, _)| failure.trim_end_matches([';', ':', ' ']))
-}
-
-/// The container that a message about failing pods names, as in `pod web-1 proxy CrashLoopBackOff`.
-/// One that is only unready does not count, because its probe may reach another container. Only the
-/// advice depends on it.
-pub fn failing_container(message: &str) -> Option<&str> {
-    let words: Vec<_> = message.split(' ').collect();
-    words.windows(4).find_map(|words| match words {
-        ["pod", pod, container, state] if !pod.ends_with(':') => {
-            (state.starts_with(char::is_uppercase) || *state == "keeps").then_some(*container)
-        }
-        _ => None,
-    })
-}
 
 /// Part of the message of a policy's `RollbackBlocked`, if that ends by itself.
 pub const POLICY_WAITS: &str = "the policy waits until";
@@ -91,21 +62,11 @@ pub const POLICY_WAITS: &str = "the policy waits until";
 /// Describes an outage. Belay 0.6 and earlier have put it into a target's `Ready` during each one.
 pub const UNAVAILABLE: &str = "too few pods have been available for over a minute";
 
-pub fn reports_outage(status: &TargetStatus) -> bool {
-    find(&status.conditions, "Ready").is_some_and(|ready| ready.message.contains(UNAVAILABLE))
-}
-
 /// The start of the message of `ApplyRefused`, if the operator lacks the permission.
 pub const LACKS_PERMISSION: &str = "RBAC does not let the operator update the workload";
 
 /// Part of the message of `SourceUnavailable`.
 pub const PROXY_REFUSES_PASSWORD: &str = "the proxy has refused the password (407)";
-
-/// Whether a target is stalled because RBAC has refused the operator's update.
-pub fn reports_lack_of_permission(status: &TargetStatus) -> bool {
-    find(&status.conditions, "Stalled")
-        .is_some_and(|stalled| stalled.message.starts_with(LACKS_PERMISSION))
-}
 
 const GROUP_PRINCIPAL: &str = "group ";
 
@@ -146,7 +107,6 @@ mod tests {
         assert_eq!([FIRST_PIN, RESTORE, REPAIR], ["first pin", "restore", "repair"]);
         assert_eq!(updated_with("shop"), "updated with the group shop");
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
-        assert_eq!(HELM_CHANGED_TEMPLATE, "Helm has changed the pod template since");
         assert_eq!(TEMPLATE_CHANGED, "the pod template has changed since");
         assert_eq!(POLICY_WAITS, "the policy waits until");
         assert_eq!(UNAVAILABLE, "too few pods have been available for over a minute");

@@ -7,10 +7,11 @@ use belay_api::{
     conditions::{AT_FAULT, CONTAINERS_STARTED},
     reasons::{AtFaultReason, ContainersStartedReason, HealthyReason},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
     history::{analysis_failure, excuse, false_condition, has_failed, last_activation},
-    stored::template_change,
+    legacy, notes,
 };
 
 /// This advises neither `helm rollback` nor `kubectl rollout undo`, which may also restore an older
@@ -72,7 +73,13 @@ pub fn remedy(failed: &Release) -> Option<NextStep> {
 
 /// What to do if the message about a failure says that the pod template has changed.
 pub fn advice_after_change(message: &str) -> Option<NextStep> {
-    template_change(message).map(|_| UNDO_CHANGE)
+    legacy::template_change(message).map(|_| UNDO_CHANGE)
+}
+
+/// What to do if the conditions of a target, a Release or a Rollback note that the pod template has
+/// changed.
+pub fn advice_for_change(conditions: &[Condition]) -> Option<NextStep> {
+    notes::template_change(conditions).map(|_| UNDO_CHANGE)
 }
 
 /// The next steps for a condition's reason, if the condition is False and its reason is known.

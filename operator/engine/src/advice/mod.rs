@@ -18,7 +18,8 @@ pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
     failure::{
-        UNDO_CHANGE, advice_after_change, cause_in_reason, failure, failure_sentence, remedy,
+        UNDO_CHANGE, advice_after_change, advice_for_change, cause_in_reason, failure,
+        failure_sentence, remedy,
     },
     own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES, reminder_after},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
@@ -41,6 +42,9 @@ const DEPLOY_A_FIX: NextStep = NextStep::Publish(
 pub const NO_DESTINATION: NextStep = NextStep::Publish(
     "no Release is left to go back to: publish a release that corrects the cause",
 );
+
+/// What is said of a CronJob's version in place of "is healthy".
+pub const IN_PLACE_FOR_NEXT_JOB: &str = "is in place; the next Job runs it";
 
 /// The advice after `kubectl apply` has brought an old image back.
 pub const AFTER_KUBECTL_APPLY: &str = "to avoid the extra rollout, pipe the file through `belay`; \

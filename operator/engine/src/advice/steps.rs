@@ -6,7 +6,7 @@
 
 use belay_api::{
     NamedValue as _, NextStep, Release,
-    conditions::find,
+    conditions::{find, is_true},
     reasons::{AtFaultReason, BlockedReason, TargetReadyReason},
     target::{Attention, CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     history::{excuse, is_proven, reason, tag},
-    stored::{PROXY_REFUSES_PASSWORD, failing_container, reports_lack_of_permission},
+    notes::{has_note, lacks_permission, proxy_refuses_password},
 };
 
 /// What the next steps for one target depend on.
@@ -61,7 +61,7 @@ impl Adviser<'_> {
             self.status.candidates.first().and_then(|next| Some((next.known_gate()?, &next.tag)));
 
         Some(match (self.stall(), waiting) {
-            (Some(StalledReason::ApplyRefused), _) => Suggestion::Helm(command),
+            (Some(StalledReason::ApplyRefused), _) => Suggestion::SetValue(command),
             // These two must pass the same checks as any other step that starts a version.
             (Some(StalledReason::Withdrawn), Some((Gate::Approval | Gate::Window, tag))) => {
                 Suggestion::for_version(NextStep::ApproveNow, tag)
@@ -76,13 +76,10 @@ impl Adviser<'_> {
     /// The steps for the target's stall. Those of its reason are for the usual cause, so they give
     /// way if the status shows another one.
     pub fn steps_for_stall(&self) -> Vec<Suggestion> {
-        let Some(stalled) = find(&self.status.conditions, "Stalled") else { return Vec::new() };
         let step = match self.stall() {
-            _ if reports_lack_of_permission(self.status) => RESTORE_ROLES,
+            _ if lacks_permission(self.status) => RESTORE_ROLES,
             Some(StalledReason::ApplyRefused) if self.planned_step().is_some() => NextStep::Why,
-            Some(StalledReason::SourceUnavailable)
-                if stalled.message.contains(PROXY_REFUSES_PASSWORD) =>
-            {
+            Some(StalledReason::SourceUnavailable) if proxy_refuses_password(self.status) => {
                 CORRECT_PROXY_PASSWORD
             }
             Some(reason) => {
@@ -142,17 +139,9 @@ impl Adviser<'_> {
     /// The step to give if what fails now is a container that Belay does not update.
     pub fn step_for_other_container(&self) -> Option<NextStep> {
         let ready = find(&self.status.conditions, "Ready")?;
-        let failure = match self.stall() {
-            Some(StalledReason::Broken | StalledReason::RollbackFailed) => {
-                find(&self.status.conditions, "Stalled")?
-            }
-            _ if ready.reason == TargetReadyReason::Failed.as_str() => ready,
-            _ => return None,
-        };
-
-        let container = failing_container(&failure.message)?;
-        let followed = &self.status.containers;
-        if followed.is_empty() || followed.iter().any(|name| name == container) {
+        let has_failed = ready.reason == TargetReadyReason::Failed.as_str()
+            || matches!(self.stall(), Some(StalledReason::Broken | StalledReason::RollbackFailed));
+        if !has_failed || !has_note(&self.status.conditions, Note::OtherContainerFails) {
             return None;
         }
         AtFaultReason::OtherContainerFailed.steps().first().copied()
@@ -190,7 +179,7 @@ impl Adviser<'_> {
     fn has_stall_that_no_update_ends(&self) -> bool {
         let Some(stalled) = find(&self.status.conditions, "Stalled") else { return false };
         let reason = stalled.reason.parse::<StalledReason>();
-        stalled.status == "True" && !reason.is_ok_and(StalledReason::is_ended_by_update)
+        is_true(stalled) && !reason.is_ok_and(StalledReason::is_ended_by_update)
     }
 
     /// The steps to a version that exists already, if the target needs another version and cannot

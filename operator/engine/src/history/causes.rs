@@ -15,7 +15,10 @@ use belay_api::{
 use serde::{Deserialize, Serialize};
 
 use super::{History, condition, tag, verdict};
-use crate::{annotations::is_helm, stored};
+use crate::{
+    annotations::is_helm,
+    legacy::{self, Initiator},
+};
 
 /// Why a run began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,24 +95,20 @@ impl Cause {
 
     /// Derives the cause of a run that has none stored, from the texts that Belay wrote for people.
     fn from_texts(release: &Release, run: &Activation) -> Self {
-        let began = match run.initiator.as_deref().unwrap_or_default() {
-            stored::ACCEPTED => Began::Accepted,
-            stored::ACCEPTED_REPOSITORY => Began::AcceptedRepository,
-            stored::UNDONE => Began::Undone,
-            stored::FIRST_PIN => Began::FirstPin,
-            stored::RESTORE => Began::Restore,
-            stored::REPAIR => Began::Repair,
-            text if text == stored::github_initiator(tag(release)) => Began::Update,
-            text if text == stored::registry_initiator(tag(release)) => Began::Update,
-            _ => Began::Other,
+        let began = match legacy::initiator(run, tag(release)) {
+            Some(Initiator::Accepted) => Began::Accepted,
+            Some(Initiator::AcceptedRepository) => Began::AcceptedRepository,
+            Some(Initiator::Undone) => Began::Undone,
+            Some(Initiator::FirstPin) => Began::FirstPin,
+            Some(Initiator::Restore) => Began::Restore,
+            Some(Initiator::Repair) => Began::Repair,
+            Some(Initiator::Update) => Began::Update,
+            None => Began::Other,
         };
 
         // The condition `Active` describes only the run that is still open.
         let active = if run.end_time.is_none() { condition(release, "Active") } else { None };
-        let group = active.and_then(|active| {
-            let words_before_group = stored::updated_with("");
-            active.message.strip_prefix(&words_before_group)
-        });
+        let group = active.and_then(|active| legacy::group_of_update(&active.message));
         Self {
             group: group.map(str::to_owned),
             changed_by: run.changed_by().map(str::to_owned),

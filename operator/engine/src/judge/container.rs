@@ -92,20 +92,7 @@ impl ContainerFacts {
 
     /// Describes its last exit and its restart count, followed by the kubelet's message.
     pub fn restart_details(&self) -> String {
-        let mut parts = Vec::new();
-        if let Some(exit) = &self.exit {
-            let is_clean = self.keeps_exiting_with_0() && !self.has_liveness_probe;
-            parts.push(if is_clean { EXITS_WITH_0.to_owned() } else { exit.describe() });
-            // The status does not say that a probe has failed, so this is a guess from the exit
-            // code. A container that runs out of memory also exits with 137.
-            if self.has_liveness_probe
-                && STOPPED_BY_KUBELET.contains(&exit.code)
-                && !exit.is_out_of_memory()
-            {
-                parts.push("probably stopped by its liveness probe".to_owned());
-            }
-        }
-
+        let mut parts = Vec::from_iter(self.describe_exit_code());
         let plural = if self.restarts == 1 { "" } else { "s" };
         parts.push(format!("{} restart{plural}", self.restarts));
 
@@ -117,6 +104,36 @@ impl ContainerFacts {
             Some(message) => format!("{}: {message}", parts.join(", ")),
             None => parts.join(", "),
         }
+    }
+
+    /// Describes its last exit in words that are the same for each crash of a loop. So it quotes
+    /// the runtime's error, but not the container's own termination message.
+    pub(super) fn describe_exit(&self) -> Option<String> {
+        let exit = self.exit.as_ref()?;
+        let code = self.describe_exit_code()?;
+        let is_from_runtime =
+            matches!(exit.reason.as_deref(), Some("StartError" | "ContainerCannotRun"));
+        match &exit.message {
+            Some(message) if is_from_runtime => Some(format!("{code}: {message}")),
+            _ => Some(code),
+        }
+    }
+
+    fn describe_exit_code(&self) -> Option<String> {
+        let exit = self.exit.as_ref()?;
+        if self.keeps_exiting_with_0() && !self.has_liveness_probe {
+            return Some(EXITS_WITH_0.to_owned());
+        }
+
+        // The status does not say that a probe has failed, so this is a guess from the exit code.
+        // A container that runs out of memory also exits with 137.
+        if self.has_liveness_probe
+            && STOPPED_BY_KUBELET.contains(&exit.code)
+            && !exit.is_out_of_memory()
+        {
+            return Some(format!("{}, probably stopped by its liveness probe", exit.describe()));
+        }
+        Some(exit.describe())
     }
 
     /// How long its problem must last before it fails a rollout early. That is the `usual` period,
@@ -142,7 +159,7 @@ impl ContainerFacts {
             && self.exit.as_ref().is_some_and(|exit| exit.code == 0)
     }
 
-    pub(super) fn has_run(&self) -> bool {
+    pub fn has_run(&self) -> bool {
         self.running || self.has_stopped_before()
     }
 
@@ -159,7 +176,7 @@ impl Exit {
         }
     }
 
-    fn is_out_of_memory(&self) -> bool {
+    pub(super) fn is_out_of_memory(&self) -> bool {
         self.reason.as_deref() == Some("OOMKilled")
     }
 }

@@ -5,7 +5,7 @@ use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ContainerFacts, EXITS_WITH_0, PodFacts, Problem, pods};
-use crate::time;
+use crate::{annotations::ContainerName, time};
 
 /// The restarts after which a container counts as crashing. One restart is common while a pod
 /// starts, for example before its sidecar listens.
@@ -51,7 +51,7 @@ pub(crate) fn find_crash_loops<'p>(
 
 /// Whether a container is in a crash loop. If the answer changes with time alone, `wake` is moved
 /// to that time.
-fn is_looping(
+pub(super) fn is_looping(
     container: &ContainerFacts,
     min_uptime: Option<Duration>,
     now: Timestamp,
@@ -142,11 +142,14 @@ fn has_lost_readiness(pod: &PodFacts, since: Timestamp) -> bool {
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.
-pub(crate) fn describe_pod_that_cannot_run(observed: &[PodFacts]) -> Option<String> {
+pub(crate) fn describe_pod_that_cannot_run(
+    observed: &[PodFacts],
+    followed: &[ContainerName],
+) -> Option<String> {
     pods::new_containers(observed).find_map(|(pod, container)| match container.problem()? {
         // A missing Secret or an overloaded node is not the image's fault.
         Problem::Config | Problem::Runtime => None,
         Problem::Crash if container.restarts < REPEATED_RESTARTS => None,
-        _ => pods::describe_problem(pod, container),
+        _ => pods::describe_followed_first(observed, pod, container, followed),
     })
 }

@@ -4,6 +4,7 @@
 //! even `ProgressDeadlineExceeded` can describe an earlier rollout, some for milliseconds and some
 //! indefinitely. The verdict therefore rests on the replica counts of the current generation.
 
+mod cause;
 mod comparison;
 mod container;
 mod facts;
@@ -24,6 +25,7 @@ use belay_api::{
 use jiff::Timestamp;
 
 pub use self::{
+    cause::{ContainerCause, ContainerFailure, PodCause, find_cause, only_ended_pods},
     comparison::Comparison,
     container::{Problem, ProblemSummary},
     facts::{

@@ -14,14 +14,14 @@ use super::{
     ContainerFacts, PodEnd, PodFacts, PodSample, Problem, ReplicaFailure, RolloutFacts,
     RolloutFailure, RolloutLimits, Trouble, TroubleKind,
 };
-use crate::time;
+use crate::{annotations::ContainerName, time};
 
 /// The number of restarts that proves a crash loop.
 pub(super) const CRASH_LOOP_RESTARTS: i32 = 3;
 /// The number of pods that proves the same by ending.
 const ENDED_PODS: usize = 3;
 /// The longest quotation from another program's message.
-const MAX_MESSAGE: usize = 500;
+pub(super) const MAX_MESSAGE: usize = 500;
 /// The phrases with which registries and container runtimes say that an image does not exist or is
 /// forbidden. A plain 401 is not among them, because token services return it intermittently.
 const NO_IMAGE_PHRASES: [&str; 8] = [
@@ -121,7 +121,8 @@ fn container_failure(
         Problem::Runtime => Some(ContainersStartedReason::EnvironmentNotReady),
         _ => None,
     };
-    Some(RolloutFailure { reason, message: describe_problem(pod, container)?, not_started })
+    let message = describe_followed_first(pods, pod, container, &limits.followed_containers)?;
+    Some(RolloutFailure { reason, message, not_started })
 }
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for
@@ -141,8 +142,8 @@ pub(crate) fn find_crash_loop(pods: &[PodFacts], limits: &RolloutLimits) -> Opti
             && pod.created >= limits.pods_since
     });
     let Some((pod, container)) = looping else { return find_ending_pods(pods, limits) };
-    let failure =
-        RolloutFailure::new(HealthyReason::CrashLoopBackOff, describe_problem(pod, container)?);
+    let message = describe_followed_first(pods, pod, container, &limits.followed_containers)?;
+    let failure = RolloutFailure::new(HealthyReason::CrashLoopBackOff, message);
     Some(EarlyFailure { due: due_time(pod, container, limits), failure })
 }
 
@@ -180,16 +181,16 @@ fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
 }
 
 /// Finds the most informative of the problems that may be temporary.
-pub(crate) fn find_trouble(facts: &RolloutFacts) -> Option<Trouble> {
+pub(crate) fn find_trouble(facts: &RolloutFacts, followed: &[ContainerName]) -> Option<Trouble> {
     if let Some(trouble) = facts.replica_failure.as_ref().and_then(creation_trouble) {
         return Some(trouble);
     }
 
     let pods = facts.pods.as_deref()?;
-    new_pods(pods).find_map(pod_trouble)
+    new_pods(pods).find_map(|pod| pod_trouble(pods, pod, followed))
 }
 
-fn pod_trouble(pod: &PodFacts) -> Option<Trouble> {
+fn pod_trouble(pods: &[PodFacts], pod: &PodFacts, followed: &[ContainerName]) -> Option<Trouble> {
     if let Some(message) = &pod.unschedulable {
         let message = format!("pod {}: {}", pod.name, limits::clip(message, MAX_MESSAGE));
         return Some(Trouble { kind: TroubleKind::Unschedulable, message });
@@ -203,12 +204,12 @@ fn pod_trouble(pod: &PodFacts) -> Option<Trouble> {
             // This problem is never temporary, so it fails the rollout early instead.
             Problem::InvalidImageName => return None,
         };
-        Some(Trouble { kind, message: describe_problem(pod, container)? })
+        Some(Trouble { kind, message: describe_followed_first(pods, pod, container, followed)? })
     })
 }
 
 /// Why the workload's controller cannot create pods.
-fn creation_trouble(failure: &ReplicaFailure) -> Option<Trouble> {
+pub(super) fn creation_trouble(failure: &ReplicaFailure) -> Option<Trouble> {
     let text = failure.message.to_ascii_lowercase();
     let kind = if text.contains("exceeded quota") || text.contains("limitrange") {
         TroubleKind::Quota
@@ -235,9 +236,10 @@ pub(super) struct Unready {
 
 /// Explains why new pods are not ready, preferring a pod in which the release has started.
 pub(super) fn explain_unready(pods: &[PodFacts], limits: &RolloutLimits) -> Option<Unready> {
+    let followed = &limits.followed_containers;
     let mut unready = new_pods(pods).filter(|pod| !pod.ready);
-    if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, limits)) {
-        return Some(Unready { cause: why_not_ready(pod), never_started: false });
+    if let Some(pod) = unready.clone().find(|pod| has_release_started(pod, followed)) {
+        return Some(Unready { cause: why_not_ready(pod, followed), never_started: false });
     }
 
     let pod = unready.next()?;
@@ -254,14 +256,23 @@ pub(super) fn explain_rejected(pods: &[PodFacts]) -> Option<Unready> {
 
 /// Whether a followed container has run in this pod. It does not count if the only containers that
 /// have run are init containers, and they have all succeeded.
-fn has_release_started(pod: &PodFacts, limits: &RolloutLimits) -> bool {
+pub(super) fn has_release_started(pod: &PodFacts, followed: &[ContainerName]) -> bool {
     let mut started = pod.containers.iter().filter(|container| container.has_run());
-    started.clone().any(|container| limits.followed_containers.contains(&container.name))
+    started.clone().any(|container| followed.contains(&container.name))
         && started.any(|container| !container.has_completed())
 }
 
-fn why_not_ready(pod: &PodFacts) -> String {
-    let unready = pod.containers.iter().find(|container| container.running && !container.ready);
+/// A container that runs but is not ready. A followed one comes first.
+pub(super) fn unready_container<'p>(
+    pod: &'p PodFacts,
+    followed: &[ContainerName],
+) -> Option<&'p ContainerFacts> {
+    let unready = pod.containers.iter().filter(|container| container.running && !container.ready);
+    unready.min_by_key(|container| !followed.contains(&container.name))
+}
+
+fn why_not_ready(pod: &PodFacts, followed: &[ContainerName]) -> String {
+    let unready = unready_container(pod, followed);
     let Some(container) = unready else { return format!("pod {} is not ready", pod.name) };
 
     let text = format!("pod {} {} is running but not ready", pod.name, container.name);
@@ -269,8 +280,12 @@ fn why_not_ready(pod: &PodFacts) -> String {
 }
 
 fn why_not_started(pod: &PodFacts) -> String {
-    let text = format!("pod {} never started", pod.name);
-    let cause = match pod.containers.iter().find(|container| container.running) {
+    with_details(&format!("pod {} never started", pod.name), &what_it_waits_for(pod))
+}
+
+/// What keeps a pod's containers from starting, as far as its status shows.
+pub(super) fn what_it_waits_for(pod: &PodFacts) -> String {
+    match pod.containers.iter().find(|container| container.running) {
         Some(other) => format!("it waits for {}", other.name),
         None if pod.started.is_none() && pod.containers.is_empty() => {
             "no node has taken it".to_owned()
@@ -280,8 +295,7 @@ fn why_not_started(pod: &PodFacts) -> String {
             "it waits for its network or its image".to_owned()
         }
         None => format!("it may be waiting for the volume {}", pod.volumes.join(" or ")),
-    };
-    with_details(&text, &cause)
+    }
 }
 
 /// Finds a pod which shows that the image does not work, although the rollout succeeded earlier.
@@ -299,8 +313,11 @@ pub(super) fn evidence_against(
             && (existed_before(pod, succeeded) || has_followed_crash_loop(pod, limits))
     })?;
 
-    let problem = pod.containers.iter().find_map(|container| describe_problem(pod, container));
-    Some(problem.unwrap_or_else(|| why_not_ready(pod)))
+    let followed = &limits.followed_containers;
+    let mut containers = pod.containers.iter();
+    let problem =
+        containers.find_map(|container| describe_followed_first(pods, pod, container, followed));
+    Some(problem.unwrap_or_else(|| why_not_ready(pod, followed)))
 }
 
 fn has_followed_crash_loop(pod: &PodFacts, limits: &RolloutLimits) -> bool {
@@ -381,8 +398,10 @@ pub(super) fn describe_restarting_pod(
                 || existed_before(pod, succeeded))
     });
 
-    // Prefer a container whose message can name an exit code.
-    let (pod, container) = restarting.min_by_key(|(_, container)| container.exit.is_none())?;
+    // Prefer a followed container, and then one whose message can name an exit code.
+    let (pod, container) = restarting.min_by_key(|(_, container)| {
+        (!limits.followed_containers.contains(&container.name), container.exit.is_none())
+    })?;
     Some(describe_restarts(pod, container))
 }
 
@@ -428,8 +447,29 @@ pub(super) fn new_containers(
     new_pods(pods).flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
 }
 
-/// Describes a container's problem, if it has one.
-pub(super) fn describe_problem(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
+/// Describes a container's problem, if it has one. If Belay does not follow that container and a
+/// followed one fails too, the followed one is named first: a sidecar often fails along with it.
+pub(super) fn describe_followed_first(
+    pods: &[PodFacts],
+    pod: &PodFacts,
+    container: &ContainerFacts,
+    followed: &[ContainerName],
+) -> Option<String> {
+    let problem = describe_problem(pod, container)?;
+    if followed.contains(&container.name) {
+        return Some(problem);
+    }
+
+    let of_followed = new_containers(pods)
+        .filter(|(_, other)| followed.contains(&other.name))
+        .find_map(|(other_pod, other)| describe_problem(other_pod, other));
+    match of_followed {
+        Some(first) => Some(format!("{first}; {problem}")),
+        None => Some(problem),
+    }
+}
+
+fn describe_problem(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
     let summary = container.summary()?;
     let text = format!("pod {} {} {}", pod.name, container.name, summary.status);
     Some(with_details(&text, &summary.details))

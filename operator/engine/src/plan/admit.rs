@@ -8,9 +8,11 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{
     Release,
     annotations::{AnnotationKey, Mode},
-    target::{EventReason, StalledReason, TargetStatus},
+    conditions::{ConditionStatus, State as _},
+    target::{EventReason, Note, StalledReason, TargetStatus},
 };
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Plan, PlannedEvent, Step,
@@ -21,6 +23,7 @@ use super::{
 };
 use crate::{
     annotations::{Adopt, COPIES_LOST, target_name},
+    legacy,
     message::Message,
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
@@ -62,13 +65,7 @@ pub(super) fn admit<'a>(
 
     claim(&target)?;
     if let Some(message) = opt_in_message(&target) {
-        return Break(report::invalid_config(
-            message,
-            workload,
-            settings,
-            target.stored_status,
-            now,
-        ));
+        return Break(wait_for_opt_in(&target, message));
     }
     Continue(target)
 }
@@ -204,7 +201,8 @@ impl Admission<'_> {
 /// opts in by holding and then resuming it.
 fn opt_in_message(target: &Target<'_>) -> Option<Message> {
     let (_, message) = target.stored_conditions.stalled_by(&[Stall::InvalidConfig])?;
-    let was_refused = message.contains(ONE_REPOSITORY);
+    let was_refused = target.stored_conditions.note(Note::OptInNeeded).is_some()
+        || legacy::refuses_several_repositories(message);
     if !was_refused || target.has_one_image() || target.settings.hold.is_some() {
         return None;
     }
@@ -213,6 +211,20 @@ fn opt_in_message(target: &Target<'_>) -> Option<Message> {
         format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
         "to update all of them now, hold the target and then resume it",
     ))
+}
+
+/// Stalls the target, with the note that keeps it stalled in later reconciles.
+fn wait_for_opt_in(target: &Target<'_>, message: Message) -> Plan {
+    let since = Time(target.noted_since(Note::OptInNeeded));
+    let note =
+        Note::OptInNeeded.condition(ConditionStatus::True, &message.to_string(), None, since);
+
+    let Target { workload, operator, stored_status, now, .. } = *target;
+    let mut plan = report::invalid_config(message, workload, operator, stored_status, now);
+    if let Some(status) = &mut plan.status {
+        status.conditions.push(note);
+    }
+    plan
 }
 
 /// Continues if the ReleaseTarget names this operator. Otherwise the plan claims the ReleaseTarget,

@@ -16,7 +16,8 @@ use crate::{
     healthy_template::HealthyTemplate,
     history::{condition, is_healthy, is_proven, is_unavailable, open_activation, tag},
     judge::RolloutState,
-    stored::{TEMPLATE_CHANGED, without_template_change},
+    notes::template_change,
+    stored::TEMPLATE_CHANGED,
     time,
 };
 
@@ -157,13 +158,31 @@ pub(super) fn describe_change(target: &Target<'_>) -> Option<String> {
 
 /// A message about failing pods, followed by the change of the template if there is one.
 pub(super) fn with_change(target: &Target<'_>, failure: &str) -> String {
-    match describe_change(target) {
+    with_described_change(failure, describe_change(target).as_deref())
+}
+
+/// The same for a change that has been described already.
+pub(crate) fn with_described_change(failure: &str, change: Option<&str>) -> String {
+    match change {
         Some(change) => format!("{}; {change}", limits::clip(failure, MAX_FAILURE)),
         None => failure.to_owned(),
     }
 }
 
-/// A stored message about a failure, without its change of the template if that is over.
-pub(super) fn without_undone_change<'m>(target: &Target<'_>, message: &'m str) -> &'m str {
-    if describe_change(target).is_some() { message } else { without_template_change(message) }
+/// The change of the template that a Release's verdict has named.
+pub(super) fn noted_change(release: &Release) -> Option<&str> {
+    template_change(&release.status.as_ref()?.conditions)
+}
+
+/// A stored message about a failure, without the `noted` change of the template if that is over.
+pub(super) fn without_undone_change<'m>(
+    target: &Target<'_>,
+    message: &'m str,
+    noted: Option<&str>,
+) -> &'m str {
+    let undone = noted.filter(|_| describe_change(target).is_none());
+    match undone.and_then(|change| message.split_once(change)) {
+        Some((failure, _)) => failure.trim_end_matches([';', ':', ' ']),
+        None => message,
+    }
 }

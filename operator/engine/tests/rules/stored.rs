@@ -20,10 +20,10 @@ use belay_engine::{
     hold::HoldRecord,
     hold_log::LoggedHold,
     judge::Comparison,
+    legacy::template_change,
     migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
     selection::{Pin, Versions},
-    stored::template_change,
 };
 use belay_workload::UpgradeMark;
 use rstest::rstest;

@@ -28,6 +28,18 @@ named_values! {
     }
 }
 
+impl ConditionStatus {
+    /// The status of a condition. An invalid one counts as `Unknown`.
+    pub fn of(condition: &Condition) -> Self {
+        Self::from_text(&condition.status)
+    }
+
+    /// Reads the `status` of any kind's condition. An invalid one counts as `Unknown`.
+    pub fn from_text(status: &str) -> Self {
+        parse(status).unwrap_or(Self::Unknown)
+    }
+}
+
 impl From<bool> for ConditionStatus {
     fn from(is_true: bool) -> Self {
         if is_true { Self::True } else { Self::False }
@@ -347,8 +359,22 @@ pub fn find<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a
 
 /// Returns a condition's status, or `Unknown` if the condition is absent or its status is invalid.
 pub fn status(conditions: &[Condition], condition_type: &str) -> ConditionStatus {
-    let Some(condition) = find(conditions, condition_type) else { return ConditionStatus::Unknown };
-    parse(&condition.status).unwrap_or(ConditionStatus::Unknown)
+    find(conditions, condition_type).map_or(ConditionStatus::Unknown, ConditionStatus::of)
+}
+
+/// Finds the condition of a type, if its status is `True`.
+pub fn find_true<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a Condition> {
+    find(conditions, condition_type).filter(|condition| is_true(condition))
+}
+
+/// Whether a condition's status is `True`.
+pub fn is_true(condition: &Condition) -> bool {
+    ConditionStatus::of(condition) == ConditionStatus::True
+}
+
+/// Whether a condition's status is `False`.
+pub fn is_false(condition: &Condition) -> bool {
+    ConditionStatus::of(condition) == ConditionStatus::False
 }
 
 /// Copies the transition time from `old` to each condition in `new` whose status is unchanged, so

@@ -10,6 +10,7 @@ mod containers;
 mod followed;
 pub mod image;
 mod kind;
+pub mod legacy;
 pub mod loan;
 mod managers;
 pub mod order;

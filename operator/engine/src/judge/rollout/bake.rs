@@ -233,7 +233,9 @@ impl Judge<'_> {
             return None;
         }
 
-        if let Some(Trouble { kind, message }) = pods::find_trouble(self.facts) {
+        if let Some(Trouble { kind, message }) =
+            pods::find_trouble(self.facts, &self.limits.followed_containers)
+        {
             if kind == TroubleKind::Crash {
                 return None;
             }

@@ -174,7 +174,7 @@ impl Judge<'_> {
             wake = wake.min(fails_at);
         }
 
-        let trouble = pods::find_trouble(self.facts);
+        let trouble = pods::find_trouble(self.facts, &self.limits.followed_containers);
         if is_late {
             let failure = self.deadline_failure(trouble, &progress);
             return failed(progress, failure);

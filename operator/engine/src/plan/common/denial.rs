@@ -1,4 +1,4 @@
-//! Turns the API server's refusal of an update into a message.
+//! Turns the API server's refusal of an update into a stall.
 //!
 //! When a mutating webhook edits Belay's update, the chart's admission policy refuses it, and names
 //! the `helm upgrade` that allows the edit. Only the chart knows its release and its values. But
@@ -8,7 +8,7 @@
 
 use belay_api::{names::is_dns1123_subdomain, shell::quote};
 
-use crate::{advice::CHART, message::Message, stored::LACKS_PERMISSION};
+use crate::{advice::CHART, message::Message, plan::findings::Stall, stored::LACKS_PERMISSION};
 
 const PURPOSE: &str = "to allow that";
 /// The lists in the chart's value `admissionPolicy.allowMutations`.
@@ -16,14 +16,18 @@ const MUTATION_LISTS: [&str; 4] = ["annotations", "labels", "podFields", "contai
 
 /// Describes a refusal, with the command that allows the update if the chart's policy has refused.
 /// `instance` is the operator's Lease, as `NAMESPACE/NAME`. The chart names its policies after it.
-pub(crate) fn describe(refusal: &str, instance: &str) -> Message {
+pub(crate) fn describe(refusal: &str, instance: &str) -> (Stall, Message) {
     if is_from_rbac(refusal) {
-        return format!("{LACKS_PERMISSION}: {refusal}").into();
+        return (Stall::PermissionMissing, format!("{LACKS_PERMISSION}: {refusal}").into());
     }
-    match Allowance::parse(refusal, instance) {
+
+    let is_own = refusing_policy(refusal).is_some_and(|name| own_policy(name, instance).is_some());
+    let stall = if is_own { Stall::RefusedByBelay } else { Stall::ApplyRefused };
+    let message = match Allowance::parse(refusal, instance) {
         Some(allowance) => Message::with_command(allowance.cause, allowance.command()),
         None => format!("the API server refuses the update: {refusal}").into(),
-    }
+    };
+    (stall, message)
 }
 
 /// What the chart's policy must allow before it accepts the update.
@@ -40,7 +44,7 @@ impl<'a> Allowance<'a> {
     /// `None` if somebody else has refused, or if the message was clipped.
     fn parse(refusal: &'a str, instance: &'a str) -> Option<Self> {
         let (namespace, _) = instance.split_once('/')?;
-        if !is_own_policy(refusing_policy(refusal)?, instance) {
+        if !limits_images(refusing_policy(refusal)?, instance) {
             return None;
         }
 
@@ -87,11 +91,15 @@ fn refusing_policy(refusal: &str) -> Option<&str> {
     Some(policy)
 }
 
+/// The last part of a policy's name, if the policy comes from this operator's chart.
+fn own_policy<'p>(policy: &'p str, instance: &str) -> Option<&'p str> {
+    policy.strip_prefix(&format!("{}.", instance.replace('/', ".")))
+}
+
 /// Whether this is one of the policies with which the chart limits this operator's image changes.
-fn is_own_policy(policy: &str, instance: &str) -> bool {
-    let prefix = format!("{}.", instance.replace('/', "."));
+fn limits_images(policy: &str, instance: &str) -> bool {
     matches!(
-        policy.strip_prefix(&prefix),
+        own_policy(policy, instance),
         Some("images" | "statefulsets-images" | "cronjobs-images")
     )
 }

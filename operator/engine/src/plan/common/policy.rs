@@ -6,6 +6,8 @@
 //! writing the policy's status. The Rollback's name is derived from the activation, so `on-failure`
 //! and a policy can never both roll the same activation back.
 
+use std::fmt;
+
 use belay_api::{
     AutomatedRollbackPolicy as Policy, NamedValue as _, Release, Rollback,
     conditions::{
@@ -16,7 +18,9 @@ use belay_api::{
     policy::{PolicyStatus, Trigger},
     reasons::{AutomatedReason, PolicyProblem, RollbackBlockedReason},
     rollback::DEFAULT_TIMEOUT,
+    target::Note,
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::{analysis::Deployer, objects::put_whole_condition};
@@ -26,6 +30,7 @@ use crate::{
     },
     observed::Automation,
     plan::{Precondition, Step},
+    stored::POLICY_WAITS,
 };
 
 /// The writes that a target's policies ask for.
@@ -52,12 +57,37 @@ pub(crate) enum Readiness {
     Unable(String),
 }
 
-pub(crate) const NO_DESTINATION: &str = "no earlier Release was healthy";
+/// Why a policy that is due cannot roll back.
+#[derive(Clone, Copy)]
+pub(crate) enum Obstacle {
+    AfterRollback,
+    WrittenByOther,
+    NoDestination,
+    /// People get until then to undo a change of the pod template.
+    WaitsUntil(Timestamp),
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::AfterRollback => f.write_str("a Rollback went to it"),
+            Self::WrittenByOther => f.write_str("another manager wrote its image"),
+            Self::NoDestination => f.write_str("no earlier Release was healthy"),
+            Self::WaitsUntil(until) => write!(
+                f,
+                "a change of the pod template has not served for a bake, so {POLICY_WAITS} {}",
+                until.strftime("%H:%M UTC")
+            ),
+        }
+    }
+}
 
 /// A policy's conditions `Automated` and `RollbackBlocked`.
 struct PolicyConditions {
     automated: Condition,
     blocked: Condition,
+    /// The note `PolicyWaits`, if the block ends by itself.
+    waits: Option<Condition>,
 }
 
 impl<'a> History<'a> {
@@ -67,7 +97,7 @@ impl<'a> History<'a> {
         &self,
         automation: &Automation,
         deployer: Deployer<'_>,
-        obstacle: impl Fn(&'a Release) -> Option<String>,
+        obstacle: impl Fn(&'a Release) -> Option<Obstacle>,
         mut readiness: impl FnMut(&Rollback) -> Readiness,
     ) -> PolicySteps {
         let mut steps = PolicySteps::default();
@@ -76,6 +106,7 @@ impl<'a> History<'a> {
             let mut conditions = PolicyConditions {
                 automated: self.policy_condition(AutomatedReason::SetByUser, True, ""),
                 blocked: self.policy_condition(RollbackBlockedReason::NotBlocked, False, ""),
+                waits: None,
             };
 
             if let Some((reason, message)) =
@@ -118,7 +149,7 @@ impl<'a> History<'a> {
         policy: &Policy,
         readiness: &Readiness,
         unwritten: Option<&str>,
-        obstacle: impl Fn(&'a Release) -> Option<String>,
+        obstacle: impl Fn(&'a Release) -> Option<Obstacle>,
         conditions: &mut PolicyConditions,
     ) -> Option<Step> {
         let trigger = &policy.spec.trigger;
@@ -143,12 +174,14 @@ impl<'a> History<'a> {
             return None;
         };
 
-        if self.rollback_to(active).is_some() {
-            conditions.blocked = self.no_destination_condition(active, "a Rollback went to it");
-            return None;
-        }
-        if let Some(why) = obstacle(active) {
-            conditions.blocked = self.no_destination_condition(active, &why);
+        let after_rollback = self.rollback_to(active).map(|_| Obstacle::AfterRollback);
+        if let Some(why) = after_rollback.or_else(|| obstacle(active)) {
+            conditions.blocked = self.no_destination_condition(active, why);
+            if let Obstacle::WaitsUntil(_) = why {
+                let note =
+                    Note::PolicyWaits.condition(True, &why.to_string(), None, Time(self.now));
+                conditions.waits = Some(note);
+            }
             return None;
         }
         Some(self.fire(policy, active, open_activation(active)?.ordinal))
@@ -164,7 +197,7 @@ impl<'a> History<'a> {
     }
 
     /// The condition `RollbackBlocked` of a policy that would fire, but cannot leave `active`.
-    fn no_destination_condition(&self, active: &Release, why: &str) -> Condition {
+    fn no_destination_condition(&self, active: &Release, why: Obstacle) -> Condition {
         let message = format!("{} meets the trigger, but {why}", tag(active));
         self.policy_condition(RollbackBlockedReason::NoReleaseToGoTo, True, &message)
     }
@@ -288,6 +321,10 @@ impl PolicyConditions {
     fn store(self, policy: &Policy, mut status: PolicyStatus) -> Option<Step> {
         put_whole_condition(&mut status.conditions, self.automated);
         put_whole_condition(&mut status.conditions, self.blocked);
+        match self.waits {
+            Some(note) => put_whole_condition(&mut status.conditions, note),
+            None => status.conditions.retain(|old| old.type_ != Note::PolicyWaits.as_str()),
+        }
         if policy.status.as_ref() == Some(&status) {
             return None;
         }
@@ -319,7 +356,9 @@ fn meets(release: &Release, trigger: &Trigger) -> Option<bool> {
     let watched = condition(release, &trigger.condition_type)?;
     let previous_run = activations(release).iter().nth_back(1);
     let previous_end = previous_run.and_then(|run| run.end_time.as_ref());
-    if watched.status == "Unknown" || Some(&watched.last_transition_time) <= previous_end {
+    if ConditionStatus::of(watched) == ConditionStatus::Unknown
+        || Some(&watched.last_transition_time) <= previous_end
+    {
         return None;
     }
     Some(watched.status == trigger.condition_status.as_str())

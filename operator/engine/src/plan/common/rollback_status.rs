@@ -12,7 +12,7 @@ use belay_api::{
         DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, RollbackStatus,
         ToReleaseRef,
     },
-    target::EventReason,
+    target::{EventReason, Note},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -34,11 +34,13 @@ pub(crate) struct RollbackEnd {
     succeeded: SucceededReason,
     rejection: Option<Rejection>,
     message: String,
+    /// The change of the pod template that the message names.
+    change: Option<String>,
 }
 
 impl RollbackEnd {
     fn new(succeeded: SucceededReason, message: impl Into<String>) -> Self {
-        Self { succeeded, rejection: None, message: message.into() }
+        Self { succeeded, rejection: None, message: message.into(), change: None }
     }
 
     pub(crate) fn failed(message: impl Into<String>) -> Self {
@@ -62,6 +64,11 @@ impl RollbackEnd {
     /// Appends a detail to the message.
     pub(crate) fn with_detail(self, detail: &str) -> Self {
         Self { message: format!("{}: {detail}", self.message.trim_end_matches('.')), ..self }
+    }
+
+    /// Notes that the pod template has changed, if it has.
+    pub(crate) fn after_change(self, change: Option<&str>) -> Self {
+        Self { change: change.map(str::to_owned), ..self }
     }
 
     fn event(&self) -> PlannedEvent {
@@ -108,6 +115,10 @@ impl RollbackEnd {
         let succeeded = RollbackState::from(self.succeeded);
         let is_success = ConditionStatus::from(self.is_success());
         put_condition(&mut status.conditions, succeeded, is_success, &message, now);
+        if let Some(change) = &self.change {
+            let note = Note::TemplateChanged;
+            put_condition(&mut status.conditions, note, ConditionStatus::True, change, now);
+        }
         write_rollback(rollback, status)
     }
 }

@@ -25,18 +25,18 @@ use crate::{
         tag, to_release_name,
     },
     judge::{RolloutState, health, judge, pods},
+    notes::template_change,
     plan::{
         Rollout, Step,
         common::{
             analysis::Deployer,
             objects::update_release,
-            policy::{NO_DESTINATION, PolicySteps, Readiness},
+            policy::{Obstacle, PolicySteps, Readiness},
         },
         findings::{Findings, Stall},
-        healthy_template::{policy_waits_until, without_undone_change},
+        healthy_template::{noted_change, policy_waits_until, without_undone_change},
         target_view::Target,
     },
-    stored::POLICY_WAITS,
     time,
 };
 
@@ -51,7 +51,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     };
     let Some(cause) = cause else { return Continue(()) };
 
-    let cause = without_undone_change(target, cause);
+    let cause = without_undone_change(target, cause, noted_change(active));
     let tag = tag(active);
     // The rollout that has failed is itself a rollback, and Belay does not try another one.
     if target.history.rollback_to(active).is_some() {
@@ -147,20 +147,17 @@ pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
 }
 
 /// Why a policy cannot roll the target back from the active Release.
-fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<String> {
+fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<Obstacle> {
     if is_written_by_other(active) {
-        return Some("another manager wrote its image".to_owned());
+        return Some(Obstacle::WrittenByOther);
     }
     if target.destinations(active).is_empty() {
-        return Some(NO_DESTINATION.to_owned());
+        return Some(Obstacle::NoDestination);
     }
 
     // The earlier version would get the same pod template, and the rollback would block this one.
     let is_only_unavailable = is_unavailable(active) && !must_roll_back(active);
-    let until = policy_waits_until(target).filter(|_| is_only_unavailable)?.strftime("%H:%M UTC");
-    Some(format!(
-        "a change of the pod template has not served for a bake, so {POLICY_WAITS} {until}"
-    ))
+    policy_waits_until(target).filter(|_| is_only_unavailable).map(Obstacle::WaitsUntil)
 }
 
 /// Whether Belay can carry out the Rollback that a policy would create.
@@ -180,7 +177,8 @@ pub(super) fn report_failed_rollback(
 ) {
     if let Some(failed) = failed_rollback(target, rollout) {
         let name = rollback_name(failed);
-        let cause = without_undone_change(target, message_of(failed));
+        let change = failed.status.as_ref().and_then(|status| template_change(&status.conditions));
+        let cause = without_undone_change(target, message_of(failed), change);
         findings.stall(Stall::RollbackFailed, format!("the Rollback {name} failed: {cause}"));
     }
 }

@@ -8,6 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     judge::RolloutState,
+    notes::has_foreign_rollout,
     plan::{
         Rollout,
         findings::{Findings, Progress, Stall},
@@ -73,7 +74,7 @@ fn report(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Op
 /// progress.
 fn last_progress(target: &Target<'_>) -> Timestamp {
     let first_seen = match target.stored_conditions.progress {
-        Some(progress) if progress.message == FOREIGN_ROLLOUT => progress.since,
+        Some(progress) if target.stored_status.is_some_and(has_foreign_rollout) => progress.since,
         _ => target.now,
     };
 

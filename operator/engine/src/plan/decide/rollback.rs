@@ -153,7 +153,7 @@ fn follow<'a>(
     if is_at_destination && let Some(decision) = return_to_skipped(target, rollback, findings) {
         return Ok(Break(decision));
     }
-    if is_at_destination && let Some(end) = end_by_verdict(rollout, to) {
+    if is_at_destination && let Some(end) = end_by_verdict(target, rollout, to) {
         return Err(end);
     }
 
@@ -171,7 +171,9 @@ fn follow<'a>(
     if target.now >= timeout {
         let end = RollbackEnd::timed_out(rollback);
         return Err(match healthy_template::describe_change(target) {
-            Some(change) if is_at_destination => end.with_detail(&change),
+            Some(change) if is_at_destination => {
+                end.with_detail(&change).after_change(Some(&change))
+            }
             _ => end,
         });
     }
@@ -213,13 +215,16 @@ fn follow<'a>(
 }
 
 /// How the Rollback ends, once its destination has a verdict.
-fn end_by_verdict(rollout: &Rollout, to: &Release) -> Option<RollbackEnd> {
+fn end_by_verdict(target: &Target<'_>, rollout: &Rollout, to: &Release) -> Option<RollbackEnd> {
     match rollout.state.as_ref()? {
-        RolloutState::Healthy => Some(RollbackEnd::succeeded(format!("{} is healthy", tag(to)))),
+        RolloutState::Healthy => Some(RollbackEnd::succeeded(target.describe_success(to))),
         RolloutState::ScaledToZero => {
             Some(RollbackEnd::succeeded(format!("{} is in place; there are no replicas", tag(to))))
         }
-        RolloutState::Failed(failure) => Some(RollbackEnd::failed(failure.message.clone())),
+        RolloutState::Failed(failure) => {
+            let change = healthy_template::noted_change(to);
+            Some(RollbackEnd::failed(failure.message.clone()).after_change(change))
+        }
         RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => None,
     }
 }

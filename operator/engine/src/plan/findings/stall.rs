@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use belay_api::target::StalledReason;
+use belay_api::target::{Note, StalledReason};
 
 /// The causes of a stall, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +16,9 @@ pub(crate) enum Stall {
     StuckPod,
     // An apply is due and cannot be made.
     GitOpsPreventsMove,
+    PermissionMissing,
+    RefusedByBelay,
+    /// Somebody else's admission policy or webhook refuses the apply.
     ApplyRefused,
     FieldConflict,
     RepositoryDiffers,
@@ -45,7 +48,9 @@ pub(crate) enum Stall {
 
 impl Stall {
     /// The stalls that a plan can detect only while the source can be read.
-    pub(crate) const NEEDING_SOURCE: [Self; 9] = [
+    pub(crate) const NEEDING_SOURCE: [Self; 11] = [
+        Self::PermissionMissing,
+        Self::RefusedByBelay,
         Self::ApplyRefused,
         Self::FieldConflict,
         Self::RepositoryDiffers,
@@ -61,6 +66,15 @@ impl Stall {
     pub(crate) const ABOUT_SOURCE: [Self; 4] =
         [Self::RepositoryDiffers, Self::RepositoryReplaced, Self::CannotCompare, Self::NotAllowed];
 
+    /// The note that tells this cause from the others with the same reason.
+    pub(crate) fn note(self) -> Option<Note> {
+        match self {
+            Self::PermissionMissing => Some(Note::PermissionMissing),
+            Self::RefusedByBelay => Some(Note::RefusedByBelay),
+            _ => None,
+        }
+    }
+
     pub(crate) fn reason(self) -> StalledReason {
         match self {
             Self::InvalidConfig => StalledReason::InvalidConfig,
@@ -68,7 +82,9 @@ impl Stall {
             Self::UnsupportedStrategy => StalledReason::UnsupportedStrategy,
             Self::StuckPod => StalledReason::StuckPod,
             Self::GitOpsPreventsMove | Self::GitOpsOwnsImage => StalledReason::ManagedByGitOps,
-            Self::ApplyRefused => StalledReason::ApplyRefused,
+            Self::PermissionMissing | Self::RefusedByBelay | Self::ApplyRefused => {
+                StalledReason::ApplyRefused
+            }
             Self::FieldConflict => StalledReason::FieldConflict,
             Self::RepositoryDiffers => StalledReason::RepositoryDiffers,
             Self::ReleaseNameTaken => StalledReason::ReleaseNameTaken,

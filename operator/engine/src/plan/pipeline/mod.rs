@@ -20,7 +20,7 @@ use jiff::Timestamp;
 
 use super::{
     Plan, RollbackForecast, Step,
-    common::{analysis::Deployer, policy::NO_DESTINATION},
+    common::{analysis::Deployer, policy::Obstacle},
     findings::Findings,
 };
 use crate::{
@@ -169,7 +169,7 @@ impl<'a> Pipeline<'a> {
         let policies = history.policy_steps(
             &facts.automation,
             Deployer::Pipeline,
-            |_| destination.is_none().then(|| NO_DESTINATION.to_owned()),
+            |_| destination.is_none().then_some(Obstacle::NoDestination),
             |rollback| self.check_readiness(rollback, findings),
         );
         policies

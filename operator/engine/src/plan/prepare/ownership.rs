@@ -195,7 +195,7 @@ pub(super) fn report(
         ApplyObstacle::GitOps(manager) => {
             findings.stall(Stall::GitOpsPreventsMove, gitops_message(&manager));
         }
-        ApplyObstacle::Unjustified(message) => findings.stall(Stall::ApplyRefused, message),
+        ApplyObstacle::Unjustified(message) => findings.stall(Stall::RefusedByBelay, message),
         ApplyObstacle::OtherRepository(message) => {
             findings.stall(Stall::RepositoryDiffers, message);
         }
@@ -205,8 +205,8 @@ pub(super) fn report(
         }
         ApplyObstacle::Denied { message, retry } => {
             findings.wake(retry);
-            let message = denial::describe(&message, &target.operator.instance);
-            findings.stall(Stall::ApplyRefused, message);
+            let (stall, message) = denial::describe(&message, &target.operator.instance);
+            findings.stall(stall, message);
         }
         ApplyObstacle::Failed { message, retry } => {
             findings.show_progress(Progress::ApplyFailed, message);

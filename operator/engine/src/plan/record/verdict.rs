@@ -1,7 +1,7 @@
 //! Judges the active Release's rollout and stores the result.
 
 use belay_api::{
-    Release,
+    NamedValue as _, Release,
     conditions::{
         AVAILABLE, CONTAINERS_STARTED,
         ConditionStatus::{False, True},
@@ -11,7 +11,7 @@ use belay_api::{
     limits,
     reasons::{AvailableReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::{self, ReleaseStatus},
-    target::{EventReason, ProgressingReason},
+    target::{EventReason, Note, ProgressingReason},
 };
 use jiff::Timestamp;
 
@@ -82,6 +82,9 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         put_state(&state, &message, status, target.now);
 
         let has_failed = matches!(state, RolloutState::Failed(_));
+        if has_failed && let Some(change) = healthy_template::describe_change(target) {
+            put_condition(&mut status.conditions, Note::TemplateChanged, True, &change, target.now);
+        }
         let at_verdict = if has_failed { comparison.as_ref() } else { None };
         comparison::copy_finding(at_verdict, "the previous version", status, target.now);
     });
@@ -125,7 +128,7 @@ fn report_state(
         }
         RolloutState::ScaledToZero => String::new(),
         RolloutState::Healthy => {
-            findings.add_event(EventReason::Healthy, format!("{} is healthy", tag(active)));
+            findings.add_event(EventReason::Healthy, target.describe_success(active));
             String::new()
         }
         RolloutState::Failed(RolloutFailure { message, .. }) => {
@@ -139,10 +142,12 @@ fn report_state(
 /// are after the operator restarts.
 fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingReason, String)> {
     let message = &condition(active, "Healthy")?.message;
+    // A paused rollout has no deadline, and its message is not about a pod.
+    let was_paused = active.status.as_ref()?.progress.as_ref()?.last_progress_time.is_none();
     if target.observed.pods.value().is_some()
         || reason(active, "Healthy") != Some(HealthyReason::Rolling)
         || message.is_empty()
-        || message == WORKLOAD_PAUSED
+        || was_paused
     {
         return None;
     }
@@ -172,9 +177,14 @@ fn put_state(state: &RolloutState, message: &str, status: &mut ReleaseStatus, no
 
     put_health(status, healthy_reason, ready_reason, message, now);
     let conditions = &mut status.conditions;
-    // These two conditions are set only with or after a verdict, so any that exist now are left
+    // These conditions are set only with or after a verdict, so any that exist now are left
     // over from an earlier activation.
-    let left_over = [AVAILABLE, CONTAINERS_STARTED];
+    let left_over = [
+        AVAILABLE,
+        CONTAINERS_STARTED,
+        Note::TemplateChanged.as_str(),
+        Note::LostInForeignRollout.as_str(),
+    ];
     conditions.retain(|condition| !left_over.contains(&condition.type_.as_str()));
 
     let not_required = ReleaseState::from(RollbackRequiredReason::RolloutHealthy);

@@ -21,14 +21,15 @@ use crate::{
     history::{is_proven, is_system, must_roll_back, tag},
     hold::HoldRecord,
     judge::{RolloutState, pods::find_trouble},
+    legacy,
     message::Message,
+    notes::has_foreign_rollout,
     plan::{
         PodHealth, Rollout, StageOutcome,
-        findings::{Conclusions, Progress},
-        healthy_template::describe_change,
+        findings::{Conclusions, Progress, Stall},
+        healthy_template::{describe_change, noted_change},
         target_view::Target,
     },
-    stored::{FOREIGN_ROLLOUT, template_change},
 };
 
 /// The condition `Ready`.
@@ -97,7 +98,10 @@ pub(super) fn build(
         health.ready
     };
     // No other problem may hide this fact.
-    if let Some(change) = health.change.filter(|_| template_change(&ready.message).is_none()) {
+    if let Some(change) = &health.change
+        && !ready.message.contains(change)
+        && legacy::template_change(&ready.message).is_none()
+    {
         let separator = if ready.message.is_empty() { "" } else { "; " };
         ready.message = format!("{}{separator}{change}", ready.message);
     }
@@ -116,8 +120,8 @@ pub(super) fn build(
     };
 
     let mut conditions = vec![summary, progressing];
-    if let Some((stall, message)) = stall {
-        conditions.push(condition(stall.reason(), True, &message, now));
+    if let Some((stall, message)) = &stall {
+        conditions.push(condition(stall.reason(), True, message, now));
     }
     if let Some(held) = health.held {
         conditions.push(condition(held.reason, True, &held.message, now));
@@ -127,12 +131,27 @@ pub(super) fn build(
     {
         conditions.push(Note::NextCommand.condition(True, command, None, Time(now)));
     }
+
+    let mut add_note = |note: Note, message: &str| {
+        conditions.push(note.condition(True, message, None, Time(now)));
+    };
+    if let Some((stall, message)) = &stall
+        && let Some(note) = stall.note()
+    {
+        add_note(note, message);
+    }
+    if let Some((Progress::ForeignRollout, message)) = &conclusions.progress {
+        add_note(Note::ForeignRollout, message);
+    }
+    if let Some(change) = &health.change {
+        add_note(Note::TemplateChanged, change);
+    }
     for (note, message) in conclusions.notes.values() {
-        conditions.push(note.condition(True, &message.to_string(), None, Time(now)));
+        add_note(*note, &message.to_string());
     }
 
     if let Some(stored) = stored {
-        keep_transition_times(&mut conditions, &stored.conditions, now);
+        keep_transition_times(&mut conditions, stored, now);
     }
     conditions
 }
@@ -146,18 +165,20 @@ fn condition(
     reason.into().condition(status, message, None, Time(now))
 }
 
-fn keep_transition_times(conditions: &mut [Condition], stored: &[Condition], now: Timestamp) {
-    carry_transition_times(conditions, stored);
-
-    // The deadline of a rollout that Belay did not begin counts from this transition time. Reset
-    // the time when such a rollout begins, because `Progressing` may already have been true for
-    // another reason.
-    if stored.iter().any(|condition| condition.message == FOREIGN_ROLLOUT) {
+fn keep_transition_times(conditions: &mut [Condition], stored: &TargetStatus, now: Timestamp) {
+    carry_transition_times(conditions, &stored.conditions);
+    if find(conditions, Note::ForeignRollout.as_str()).is_none() {
         return;
     }
+
+    // The deadline of a rollout that Belay did not begin counts from these transition times. They
+    // start anew with such a rollout, because `Progressing` may have been true for another reason.
+    let began = find(&stored.conditions, "Progressing")
+        .filter(|_| has_foreign_rollout(stored))
+        .map_or(now, |progressing| progressing.last_transition_time.0);
     for condition in conditions {
-        if condition.type_ == "Progressing" && condition.message == FOREIGN_ROLLOUT {
-            condition.last_transition_time = Time(now);
+        if ["Progressing", Note::ForeignRollout.as_str()].contains(&condition.type_.as_str()) {
+            condition.last_transition_time = Time(began);
         }
     }
 }
@@ -215,7 +236,8 @@ pub(super) fn assess_health(
     let why_observed = (target.settings.mode == Mode::Observe).then(|| {
         target.why_read_only().unwrap_or_else(|| "Belay does not change the workload".to_owned())
     });
-    let change = describe_change(target).filter(|_| is_in_doubt(target, rollout));
+    let is_stuck = matches!(conclusions.stall, Some((Stall::ForeignRolloutStuck, _)));
+    let change = describe_change(target).filter(|_| is_in_doubt(target, rollout) || is_stuck);
     TargetHealth { ready, held, change, why_observed }
 }
 
@@ -225,10 +247,12 @@ fn is_in_doubt(target: &Target<'_>, rollout: &Rollout) -> bool {
         None | Some(RolloutState::ScaledToZero) => false,
         Some(RolloutState::Healthy) => {
             !matches!(rollout.pod_health, PodHealth::Serving)
-                || find_trouble(&target.rollout_facts()).is_some()
+                || find_trouble(&target.rollout_facts(), &target.settings.containers).is_some()
         }
         // If a version has never worked, a change after its verdict explains nothing.
-        Some(RolloutState::Failed(_)) => target.active.is_some_and(is_proven),
+        Some(RolloutState::Failed(_)) => {
+            target.active.is_some_and(|active| is_proven(active) || noted_change(active).is_some())
+        }
         Some(_) => true,
     }
 }

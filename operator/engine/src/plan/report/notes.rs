@@ -8,10 +8,13 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
+use super::demand;
 use crate::{
     annotations::nearest_annotation,
     history::images,
+    judge::{ContainerFailure, PodCause, RolloutState},
     plan::{
+        PodHealth, Rollout, StageOutcome,
         findings::{Conclusions, Findings, Stall},
         group, migration, pause,
         source::{fixed_tag, poll_failure, sightings, withdrawn},
@@ -100,6 +103,56 @@ fn describe_unknown_annotations(target: &Target<'_>) -> String {
         clauses.push(format!("{prefix}/{name} is not a Belay annotation{hint}"));
     }
     clauses.join("; ")
+}
+
+/// The notes that say what is wrong with the pods. They stay as stored while the pods are unknown.
+pub(super) fn about_pods(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    outcome: &StageOutcome,
+    conclusions: &Conclusions,
+) -> Vec<Condition> {
+    // A pod that waits for a node during a scale-out is no reason to write the status.
+    let is_well = rollout.state == Some(RolloutState::Healthy)
+        && matches!(rollout.pod_health, PodHealth::Serving)
+        && !target.workload.rollout.is_unfinished();
+    let has_lasted = matches!(rollout.pod_health, PodHealth::Failing(_));
+    // Without a watch, nothing would remove the notes when the cause ends.
+    let is_watched = has_lasted || demand::watches_pods(target, rollout, outcome, conclusions);
+    if is_well || !is_watched {
+        return Vec::new();
+    }
+
+    let stored =
+        target.stored_status.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
+    let cause = target.pod_cause().filter(|cause| cause.is_fault() || has_lasted);
+    // Pods that are Ready for a moment do not end an outage, so they must not cause a write.
+    let keeps_stored = target.pods().is_none() || (has_lasted && cause.is_none());
+    if keeps_stored && target.stored_conditions.note(Note::PodProblem).is_some() {
+        let kinds = [Note::PodProblem, Note::OtherContainerFails, Note::ContainerExits];
+        return kinds.iter().filter_map(|note| find(stored, note.as_str())).cloned().collect();
+    }
+
+    let Some(cause) = cause else { return Vec::new() };
+
+    let message = cause.to_string();
+    let mut notes: Vec<_> = notes_for(&cause)
+        .iter()
+        .map(|note| note.condition(ConditionStatus::True, &message, None, Time(target.now)))
+        .collect();
+    carry_transition_times(&mut notes, stored);
+    notes
+}
+
+fn notes_for(cause: &PodCause) -> Vec<Note> {
+    let mut notes = vec![Note::PodProblem];
+    if cause.is_in_other_container() {
+        notes.push(Note::OtherContainerFails);
+    }
+    if cause.container().is_some_and(|cause| cause.failure == ContainerFailure::CleanExit) {
+        notes.push(Note::ContainerExits);
+    }
+    notes
 }
 
 /// The notes about selection. They stay as stored while the source has not answered.

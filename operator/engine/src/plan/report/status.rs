@@ -34,6 +34,7 @@ pub(super) fn build(
 ) -> TargetStatus {
     let health = conditions::assess_health(target, rollout, outcome, conclusions);
     let mut conditions = conditions::build(conclusions, health, target.stored_status, target.now);
+    conditions.extend(notes::about_pods(target, rollout, outcome, conclusions));
     conditions.extend(notes::about_selection(target, conclusions));
 
     TargetStatus {

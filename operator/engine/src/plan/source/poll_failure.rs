@@ -4,6 +4,7 @@ use belay_api::{gates::WaitReason, target::Note};
 use jiff::Timestamp;
 
 use crate::{
+    legacy,
     observed::SourceAnswer,
     plan::{
         findings::{Findings, Stall},
@@ -28,6 +29,9 @@ struct PollFailure {
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(PollFailure { message, stall, stalls_at }) = find_failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
+    if let Some(read) = last_read(target) {
+        findings.note(Note::SourceLastRead, format!("{} {read}", target.settings.repo));
+    }
     if let Some(note) = note_about_pull_secrets(target) {
         findings.note(note, "");
     }
@@ -147,17 +151,21 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     Some(PollFailure { message, stall, stalls_at })
 }
 
-/// When the source was last read, as text. After a restart, only the message of the stored note
-/// still has that time.
+/// When the source was last read, as text. After a restart, only the stored note still has that time.
 fn last_read(target: &Target<'_>) -> Option<String> {
     if let Some(read) = target.observed.source_read {
         return Some(read.strftime("%FT%TZ").to_string());
     }
 
-    let note = target.stored_conditions.note(Note::SourceUnread)?;
-    let clause = last_read_clause(&target.settings.repo.to_string());
-    let (_, read) = note.message.rsplit_once(&clause)?;
-    Some(read.to_owned())
+    // The time holds only for the repository that was read.
+    let repo = target.settings.repo.to_string();
+    if let Some(note) = target.stored_conditions.note(Note::SourceLastRead) {
+        let (read_repo, time) = note.message.split_once(' ')?;
+        return (read_repo == repo).then(|| time.to_owned());
+    }
+
+    let unread = target.stored_conditions.note(Note::SourceUnread)?;
+    legacy::last_read(unread.message, &repo).map(str::to_owned)
 }
 
 fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {

@@ -12,6 +12,7 @@ mod lineage;
 mod member;
 mod order;
 mod owners;
+mod pods;
 mod rebuild;
 mod route;
 mod stored;
@@ -37,13 +38,14 @@ pub(super) use self::{
 };
 use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
+    advice::IN_PLACE_FOR_NEXT_JOB,
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
     deploy::DeployRequest,
     group::GroupView,
-    history::{History, is_proven, name},
+    history::{History, is_proven, name, tag},
     hold::HoldRecord,
-    judge::{PodFacts, RolloutFacts, RolloutLimits, health},
+    judge::{RolloutFacts, RolloutLimits},
     message::Message,
     observed::{Neighbours, Observed, RefusalCause, RefusedApply, WorkloadFacts},
     order::Order,
@@ -261,6 +263,12 @@ impl<'a> Target<'a> {
         self.workload.has_pods()
     }
 
+    /// Says that a Release has its good verdict. A CronJob gets that before any pod has run.
+    pub(super) fn describe_success(&self, release: &Release) -> String {
+        let state = if self.is_cron_job() { IN_PLACE_FOR_NEXT_JOB } else { "is healthy" };
+        format!("{} {state}", tag(release))
+    }
+
     /// A command of the plugin for this target.
     pub(super) fn plugin_command(&self, verb: &str) -> String {
         format!("kubectl release {verb} {} -n {}", self.settings.target, self.observed.namespace)
@@ -284,7 +292,7 @@ impl<'a> Target<'a> {
         let rollback_attempt = None;
         match &self.refused_apply(release, rollback_attempt)?.cause {
             RefusalCause::Denied { message } => {
-                Some((Stall::ApplyRefused, denial::describe(message, &self.operator.instance)))
+                Some(denial::describe(message, &self.operator.instance))
             }
             // Most conflicts are with Helm, and the next apply forces them. So a conflict counts
             // only if the status already shows it as a stall.
@@ -302,26 +310,6 @@ impl<'a> Target<'a> {
     pub(super) fn kubectl_args(&self) -> String {
         let WorkloadFacts { kind, name, .. } = self.workload;
         format!("-n {} {}/{name}", self.observed.namespace, kind.to_lowercase())
-    }
-
-    /// The pods, if they are known and the workload's controller has seen its current template.
-    pub(super) fn pods(&self) -> Option<&'a [PodFacts]> {
-        if !self.workload.rollout.is_observed() {
-            return None;
-        }
-        self.observed.pods.value().map(Vec::as_slice)
-    }
-
-    /// The pods, or an empty list if they are unknown. Unlike [`Self::pods`], this does not wait
-    /// until the workload's controller has seen the current template.
-    pub(super) fn last_seen_pods(&self) -> &'a [PodFacts] {
-        self.observed.pods.value().map(Vec::as_slice).unwrap_or_default()
-    }
-
-    /// Describes a pod of the current template that crashes or cannot pull its image. An update
-    /// does not wait for the rollout of such a pod.
-    pub(super) fn failing_pod(&self) -> Option<String> {
-        health::describe_pod_that_cannot_run(self.pods()?)
     }
 
     /// The workload's status and pods, for the judge.

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use belay_api::{
     NamedValue as _,
-    conditions::{TargetCondition, find},
+    conditions::{self, TargetCondition},
     target::{Note, ProgressingReason, StalledReason, TargetStatus},
 };
 use jiff::Timestamp;
@@ -44,10 +44,14 @@ impl<'a> StoredConditions<'a> {
         self.progress?.reason
     }
 
-    /// The stall that the status shows, with its message, if it is one of `stalls`.
+    /// The stall that the status shows, with its message, if it is one of `stalls`. Among those
+    /// with one reason, list the ones that have a note first.
     pub(crate) fn stalled_by(&self, stalls: &[Stall]) -> Option<(Stall, &'a str)> {
         let stored = self.stall?;
-        let stall = stalls.iter().find(|stall| Some(stall.reason()) == stored.reason)?;
+        let stall = stalls.iter().find(|stall| {
+            Some(stall.reason()) == stored.reason
+                && stall.note().is_none_or(|note| self.note(note).is_some())
+        })?;
         Some((*stall, stored.message))
     }
 
@@ -61,7 +65,7 @@ fn find_true<'a, R: FromStr>(
     conditions: &'a [Condition],
     type_: &str,
 ) -> Option<TrueCondition<'a, R>> {
-    let condition = find(conditions, type_).filter(|condition| condition.status == "True")?;
+    let condition = conditions::find_true(conditions, type_)?;
     Some(TrueCondition {
         reason: condition.reason.parse().ok(),
         message: &condition.message,

@@ -297,6 +297,45 @@ named_values! {
         PullSecretsForbidden = "PullSecretsForbidden" => [Why],
         /// The namespace is not in `writeNamespaces`, so Belay only shows what it would deploy.
         NamespaceNotListed = "NamespaceNotListed" => [Why],
+        /// Too few pods have been available for over a minute, and the chat has had its alarm. The
+        /// note stays across updates and rollbacks, until enough pods have been Ready for ten
+        /// seconds.
+        Outage = "Outage" => [Why],
+        /// On a Release: it became unavailable during a rollout that Belay did not begin, which
+        /// does not count against it.
+        LostInForeignRollout = "LostInForeignRollout",
+        /// A Deployment with the strategy `Recreate` has only pods left that have ended, and
+        /// Kubernetes creates no new ones.
+        OnlyEndedPods = "OnlyEndedPods" => [Why],
+        /// Pods fail or are missing. The message quotes what the status of the pods or of the
+        /// workload reports.
+        PodProblem = "PodProblem" => [Why],
+        /// A container fails that Belay does not update, and none fails that it does update.
+        OtherContainerFails = "OtherContainerFails" => [Why],
+        /// A container keeps exiting with code 0, which the kubelet treats like a crash.
+        ContainerExits = "ContainerExits" => [Why],
+        /// The pods are in doubt, and the pod template has changed since it was last healthy. A
+        /// Release or a Rollback that fails after such a change gets this note too.
+        TemplateChanged = "TemplateChanged" => [Why],
+        /// A rollout that Belay did not begin is under way. Its deadline counts from this note's
+        /// time, or from its last progress.
+        ForeignRollout = "ForeignRollout",
+        /// The target is stalled because RBAC does not let the operator update the workload.
+        PermissionMissing = "PermissionMissing" => [Why],
+        /// The target is stalled because one of Belay's own rules refuses the update, such as an
+        /// admission policy of its chart.
+        RefusedByBelay = "RefusedByBelay" => [Why],
+        /// The target is stalled because the proxy refuses the operator's password.
+        ProxyRefusesPassword = "ProxyRefusesPassword" => [Why],
+        /// The source cannot be read, and this note's message is the repository and the time of its
+        /// last read, with a space between them.
+        SourceLastRead = "SourceLastRead",
+        /// An earlier version of Belay refused this workload, so updates begin only after a person
+        /// has held and resumed the target.
+        OptInNeeded = "OptInNeeded" => [Why],
+        /// On an AutomatedRollbackPolicy: it leaves people an hour to undo a change of the pod
+        /// template, and then rolls back.
+        PolicyWaits = "PolicyWaits",
     }
 }
 

@@ -5,7 +5,7 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{StalledReason, TargetStatus},
 };
-use belay_engine::{advice::Placeholders, stored::template_change};
+use belay_engine::{advice::Placeholders, notes::template_change};
 use jiff::Timestamp;
 
 use crate::{
@@ -62,6 +62,6 @@ impl Evidence<'_> {
 
     /// The operator's statement that the pod template has changed, if that may explain trouble.
     pub(super) fn template_change(&self) -> Option<&str> {
-        template_change(&self.state.message).filter(|_| self.is_in_trouble())
+        template_change(&self.status.conditions).filter(|_| self.is_in_trouble())
     }
 }

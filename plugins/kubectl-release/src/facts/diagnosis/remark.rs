@@ -1,7 +1,7 @@
 //! The notes of a target's status. Some need a person, and some are merely good to know. Only the
 //! first kind is a warning, so that a healthy target is quiet.
 
-use belay_api::target::Note;
+use belay_api::{conditions::is_true, target::Note};
 use belay_engine::advice::Explanation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -19,12 +19,24 @@ const GOOD_TO_KNOW: [Note; 6] = [
 
 /// The notes that appear as the cause, as a next step, as a problem of the setup, or beside the
 /// source.
-const SHOWN_ELSEWHERE: [Note; 5] = [
+const SHOWN_ELSEWHERE: [Note; 17] = [
+    Note::ContainerExits,
+    Note::ForeignRollout,
     Note::NextCommand,
     Note::NextReleaseUnclear,
+    Note::OnlyEndedPods,
+    Note::OptInNeeded,
+    Note::OtherContainerFails,
+    Note::Outage,
+    Note::PermissionMissing,
+    Note::PodProblem,
+    Note::ProxyRefusesPassword,
     Note::PullSecretMissing,
     Note::PullSecretsForbidden,
+    Note::RefusedByBelay,
+    Note::SourceLastRead,
     Note::TagFormDerived,
+    Note::TemplateChanged,
 ];
 
 /// A note of the status, ready to be shown.
@@ -60,7 +72,7 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
     let note = condition.type_.parse::<Note>().ok();
     let is_note =
         note.is_some() || (condition.type_ == condition.reason && condition.type_ != "Ready");
-    if !is_note || condition.status != "True" {
+    if !is_note || !is_true(condition) {
         return None;
     }
 

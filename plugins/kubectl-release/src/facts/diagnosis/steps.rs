@@ -9,9 +9,7 @@ use belay_api::{
     target::StalledReason,
 };
 use belay_engine::{
-    advice::{
-        Adviser, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block, reminder_after,
-    },
+    advice::{Adviser, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block},
     history,
 };
 
@@ -109,12 +107,9 @@ fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec
 
     let mut completed = Vec::new();
     for step in steps {
-        let reminder = match &step {
-            Suggestion::Helm(command) => reminder_after(command),
-            _ => None,
-        };
+        let reminder = step.reminder().map(|_| Suggestion::SaveValues);
         completed.push(step);
-        completed.extend(reminder.map(|sentence| Suggestion::Warning(sentence.to_owned())));
+        completed.extend(reminder);
     }
     completed
 }

@@ -325,17 +325,14 @@ fn after_the_verdict_a_rollback_comes_later_and_with_its_condition(
 }
 
 #[rstest]
-#[case("no progress for 1m: pod cart-1 proxy ImagePullBackOff: manifest unknown", true)]
-#[case("pod cart-1 init:setup keeps restarting", true)]
-#[case("pod cart-1 app CrashLoopBackOff: exit code 3", false)]
-#[case("pod cart-1 proxy is running but not ready", false)]
-#[case("pod cart-1 never started", false)]
-#[case("pod cart-1: 0/3 Nodes have room", false)]
 fn no_release_is_advised_against_a_container_that_belay_leaves_alone(
-    #[case] message: &str,
-    #[case] is_other: bool,
+    #[values(true, false)] is_other: bool,
 ) {
+    let message = "pod cart-1 proxy ImagePullBackOff: manifest unknown";
     let mut scene = Scene::stalled(StalledReason::Broken, message).without_pods();
+    if is_other {
+        scene = scene.note(Note::OtherContainerFails, message);
+    }
     scene.status.containers = vec!["app".to_owned()];
 
     let steps = scene.diagnosis().next_steps;

@@ -11,7 +11,7 @@ mod problem;
 mod pull_secrets;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{advice::Suggestion, stored::reports_lack_of_permission};
+use belay_engine::{advice::Suggestion, notes::lacks_permission};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 pub use self::{
@@ -53,7 +53,9 @@ pub fn find_problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Setu
 
 /// Puts what an upgrade of Belay's chart needs before the first such upgrade among the steps.
 pub fn create_namespaces_first(steps: &mut Vec<Suggestion>, snapshot: &Snapshot) {
-    if let Some(upgrade) = steps.iter().position(|step| matches!(step, Suggestion::Helm(_))) {
+    if let Some(upgrade) =
+        steps.iter().position(|step| matches!(step, Suggestion::Helm(_) | Suggestion::SetValue(_)))
+    {
         steps.splice(upgrade..upgrade, create_namespaces(&snapshot.gone_namespaces));
     }
 }
@@ -61,7 +63,7 @@ pub fn create_namespaces_first(steps: &mut Vec<Suggestion>, snapshot: &Snapshot)
 fn check_permission(snapshot: &Snapshot, operator: OperatorDeployment<'_>) -> Option<SetupProblem> {
     let message = if snapshot.lacks_write_binding {
         format!("its namespace {LACKS_WRITE_BINDING}")
-    } else if snapshot.status().is_some_and(reports_lack_of_permission) {
+    } else if snapshot.status().is_some_and(lacks_permission) {
         "the operator's last update lacked a permission that Belay's chart grants".to_owned()
     } else {
         return None;

@@ -110,7 +110,8 @@ impl<'d> OperatorDeployment<'d> {
 
     /// Returns the command that upgrades the chart, and sets these `KEY=VALUE`.
     pub fn command_to_upgrade(self, values: &[String]) -> Suggestion {
-        Suggestion::Helm(format!("helm {}", self.upgrade_with(values)))
+        let command = format!("helm {}", self.upgrade_with(values));
+        if values.is_empty() { Suggestion::Helm(command) } else { Suggestion::SetValue(command) }
     }
 
     /// Returns the chart's `writeNamespaces`, or `None` if it has no such list.

@@ -4,12 +4,12 @@ use std::{pin::pin, time::Duration};
 
 use belay_api::{
     NextStep, Rollback,
-    conditions::{RollbackCondition, find},
+    conditions::{RollbackCondition, find, find_true},
     reasons::{InProgressReason, SucceededReason},
     rollback::RollbackStatus,
     values::NamedValue as _,
 };
-use belay_engine::advice::advice_after_change;
+use belay_engine::advice::advice_for_change;
 use futures::TryStreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 
@@ -109,8 +109,7 @@ fn describe_status(status: &RollbackStatus) -> String {
 }
 
 fn has_succeeded(status: &RollbackStatus) -> bool {
-    find(&status.conditions, RollbackCondition::Succeeded.as_str())
-        .is_some_and(|condition| condition.status == "True")
+    find_true(&status.conditions, RollbackCondition::Succeeded.as_str()).is_some()
 }
 
 /// Returns the exit code for a finished Rollback, and prints hints if it has failed.
@@ -123,7 +122,7 @@ fn report_outcome(
         return Ok(Exit::Done);
     }
 
-    if let Some(advice) = status.message.as_deref().and_then(advice_after_change) {
+    if let Some(advice) = advice_for_change(&status.conditions) {
         session.out.print_note(format!("hint: {}", advice.template()))?;
         return Ok(Exit::Bad);
     }

@@ -1,13 +1,12 @@
 //! Puts the plan of a rollback into sentences, for the terminal and the dashboard alike.
 
 use belay_api::annotations::AnnotationKey;
-use belay_engine::{advice::UNDO_CHANGE, stored::template_change};
+use belay_engine::{advice::UNDO_CHANGE, notes::template_change};
 
 use crate::{
     facts::{
         helm::{Forecast, HelmRelease, chart::used_belay},
         plan::{RollbackPreview, followed_containers},
-        summary::TargetSummary,
     },
     print::Line,
     verbs::{plan::row, target::Target},
@@ -22,8 +21,8 @@ pub(super) fn plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> 
         row("version", format!("Belay replaces {from_tag} with {destination}.")),
         row("settings", "Only the image changes. Chart values and configuration stay as they are."),
     ];
-    let state = TargetSummary::from_status(target.snapshot.status());
-    if let Some(change) = template_change(&state.message) {
+    let status = target.snapshot.status();
+    if let Some(change) = status.and_then(|status| template_change(&status.conditions)) {
         lines.extend([row("changed", change), row("instead", UNDO_CHANGE.template())]);
     }
 
