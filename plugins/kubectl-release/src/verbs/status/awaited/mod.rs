@@ -126,6 +126,11 @@ impl WaitProgress {
         };
         self.elapsed >= needed
     }
+
+    /// Whether the last poll may predate the wait, and there is time for another.
+    fn awaits_first_poll(self) -> bool {
+        self.deadline == Deadline::Ahead && self.elapsed < self.poll_interval + LATE_POLL_ALLOWANCE
+    }
 }
 
 /// Whether another version has taken the place of the awaited one.
@@ -371,6 +376,13 @@ impl AwaitedVersion {
         }
 
         let candidate = self.find_candidate(status, release);
+        // A job may just have promoted the release, which only the next poll shows.
+        if candidate.is_some_and(|candidate| candidate.known_gate() == Some(Gate::Prerelease))
+            && progress.awaits_first_poll()
+        {
+            return Arrival::Pending;
+        }
+
         let refusal =
             candidate.and_then(describe_refusal).or_else(|| self.describe_block(status, release));
         if let Some(why) = refusal.or_else(|| self.describe_stall(status, candidate, progress)) {

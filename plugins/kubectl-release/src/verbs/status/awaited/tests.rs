@@ -130,6 +130,8 @@ fn has_arrived(arrival: &Arrival) -> Option<bool> {
 #[case::outranked("1.1.0", "1.0.0 Ready, 1.0.0 Ready 1.2.0 1.1.0:Outranked", Some(false))]
 #[case::passed("1.1.0", "1.2.0 Ready", Some(false))]
 #[case::out_of_range("2.0.0", "1.0.0 Ready 2.0.0:Range", Some(false))]
+#[case::just_promoted("1.1.0", "1.0.0 Ready 1.1.0:Prerelease, =, 1.1.0 Ready", Some(true))]
+#[case::not_promoted("1.1.0", "1.0.0 Ready 1.1.0:Prerelease, =, =", Some(false))]
 #[case::held("1.1.0", "1.0.0 Held, 1.0.0 Held 1.1.0:Hold", Some(false))]
 #[case::stalled("1.1.0", "1.0.0 Stalled:BreakerOpen, 1.0.0 Stalled:BreakerOpen 1.1.0", Some(false))]
 #[case::digest(
