@@ -3,7 +3,8 @@
 //! A page's `gh` forwards its arguments to this server, which publishes on the mock GitHub and
 //! pushes to the registry: `gh release create v1.1.0 --repo acme/web`, `gh repo create acme/web
 //! --private`. `gh workflow run build --repo acme/web --ref COMMIT` pushes a new image as `latest`,
-//! and prints its digest.
+//! or as the tag of `--field tag=TAG`, and prints its digest. `gh release edit` sets a release's
+//! flags, and `gh release view` prints the tag of a release, by default of the latest one.
 
 use std::{
     fs,
@@ -16,9 +17,10 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use belay_testkit::{
-    github::{GitHub, NewRelease},
+    github::{GitHub, MakeLatest, NewRelease, ReleaseEdit},
     registry::Registry,
 };
+use serde_json::Value;
 use tokio::runtime::Runtime;
 
 #[derive(Debug)]
@@ -70,10 +72,25 @@ impl Desk {
                 self.publish(repo, release).await?;
                 Ok(format!("https://github.com/{repo}/releases/tag/{tag}"))
             }
+            ["release", "edit", tag, ..] => {
+                let repo = option("--repo").context("it has no --repo")?;
+                let edit = ReleaseEdit {
+                    prerelease: words.contains(&"--prerelease=false").then_some(false),
+                    make_latest: words.contains(&"--latest").then_some(MakeLatest::True),
+                    ..ReleaseEdit::default()
+                };
+                self.github.edit(repo, tag, edit)?;
+                Ok(format!("https://github.com/{repo}/releases/tag/{tag}"))
+            }
+            ["release", "view", "--repo", repo] => self.read_tag(repo, "latest").await,
+            ["release", "view", tag, "--repo", repo] => {
+                self.read_tag(repo, &format!("tags/{tag}")).await
+            }
             ["workflow", "run", "build", ..] => {
                 let repo = option("--repo").context("it has no --repo")?;
                 let commit = option("--ref").context("it has no --ref")?;
-                Ok(self.registry.push_version(repo, "latest", commit).await?)
+                let tag = option("--field").and_then(|field| field.strip_prefix("tag="));
+                Ok(self.registry.push_version(repo, tag.unwrap_or("latest"), commit).await?)
             }
             ["repo", "create", repo, "--private", ..] => {
                 self.github.create_private_repository(repo)?;
@@ -85,6 +102,14 @@ impl Desk {
             }
             _ => bail!("this gh cannot {}", words.join(" ")),
         }
+    }
+
+    /// Asks GitHub's API for the tag of the release at this path.
+    async fn read_tag(&self, repo: &str, path: &str) -> Result<String> {
+        let url = format!("{}/repos/{repo}/releases/{path}", self.github.base_url());
+        let request = reqwest::Client::new().get(url).header("user-agent", "gh");
+        let release: Value = request.send().await?.error_for_status()?.json().await?;
+        Ok(release["tag_name"].as_str().context("a release without a tag")?.to_owned())
     }
 
     /// Pushes the image of a release, then publishes it.

@@ -32,7 +32,7 @@ while read -r line; do PATH="$line:$PATH"; done < "$GITHUB_PATH"
 "#;
 
 /// Does what GitHub's runner does with a step. Of the actions, only the build leaves a trace.
-fn to_shell(step: &Value) -> Result<String> {
+pub(super) fn to_shell(step: &Value) -> Result<String> {
     let commands = match (step["run"].as_str(), step["uses"].as_str()) {
         (Some(commands), _) => commands,
         (_, Some(action)) if action.starts_with("docker/build-push-action") => "docker push",
@@ -49,6 +49,11 @@ fn to_shell(step: &Value) -> Result<String> {
     Ok(format!("if {condition}; then (\n{commands}\n); fi{NEXT_STEP}"))
 }
 
+pub(super) fn read_example(name: &str) -> Result<Value> {
+    let text = fs::read_to_string(top(&format!("docs/examples/ci/{name}.yaml")))?;
+    Ok(serde_yaml::from_str(&text)?)
+}
+
 struct Job {
     variables: Value,
     script: String,
@@ -56,8 +61,7 @@ struct Job {
 
 impl Job {
     fn read(service: &str) -> Result<Self> {
-        let text = fs::read_to_string(top(&format!("docs/examples/ci/{service}.yaml")))?;
-        let file: Value = serde_yaml::from_str(&text)?;
+        let file = read_example(service)?;
         let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
         if let Some(jobs) = file["jobs"].as_object() {
             let job = jobs.values().next().context("no job")?;
@@ -169,6 +173,21 @@ $ helm upgrade belay "$CHART" -n belay-system --reset-then-reuse-values --wait \
 
 const KEEP: &str = "helmGuard=keep";
 
+/// Fills a folder with the programs and the scripts of both jobs for commits. Returns the commands
+/// that tell a story where those files are.
+pub(super) fn serve_jobs(served: &Path) -> Result<String> {
+    for name in ["github-commits", "github-image"] {
+        fs::write(served.join(name), Job::read(name)?.script)?;
+    }
+    Ok(format!(
+        "```console\n$ served={}\n$ variables=(BELAY_VERSION={} BELAY_ARCHIVE_SHA256={} PLUGIN_ARCHIVE_SHA256={})\n```\n",
+        served.display(),
+        Job::read("github-commits")?.variables["BELAY_VERSION"],
+        serve_script(served, "belay")?,
+        serve_script(served, "kubectl-release")?,
+    ))
+}
+
 /// A cluster with Belay, and a folder that serves the programs and the scripts of both jobs.
 struct Pipelines {
     bed: Bed,
@@ -186,16 +205,7 @@ impl Pipelines {
         let bed = Bed::installed_in(private.cluster, values).await?;
 
         let served = tempfile::tempdir()?;
-        for name in ["github-commits", "github-image"] {
-            fs::write(served.path().join(name), Job::read(name)?.script)?;
-        }
-        let preamble = format!(
-            "```console\n$ served={}\n$ variables=(BELAY_VERSION={} BELAY_ARCHIVE_SHA256={} PLUGIN_ARCHIVE_SHA256={})\n```\n",
-            served.path().display(),
-            Job::read("github-commits")?.variables["BELAY_VERSION"],
-            serve_script(served.path(), "belay")?,
-            serve_script(served.path(), "kubectl-release")?,
-        );
+        let preamble = serve_jobs(served.path())?;
         Ok(Self { bed, helm, preamble, _served: served, _private: private })
     }
 

@@ -9,6 +9,7 @@ mod needs_tools;
 mod order;
 mod pages;
 mod picture;
+mod staging;
 mod stories;
 mod way_in;
 

@@ -2,8 +2,8 @@
 //! programs.
 //!
 //! The scenarios are pages of the guide: what is outdated (`outdated`), updates from tags, a fixed
-//! tag and GitHub (`follow`), upgrades by Helm 3 and Helm 4 (`helm`), rollbacks (`incident`), an
-//! approval (`staging`), and a group with a migration (`applications`).
+//! tag and GitHub (`follow`), upgrades by Helm 3 and Helm 4 (`helm`), rollbacks (`incident`), a
+//! promotion and an approval (`staging`), and a group with a migration (`applications`).
 
 use anyhow::Result;
 use belay_suite::guide::{SMOKE, bed::Bed};

@@ -1,0 +1,101 @@
+# A workflow for GitHub Actions that releases a Git tag to staging, and promotes it once it is healthy there.
+# It needs kubectl, and the rights in rights-staging.yaml. It has none in production. docs/guide/staging.md explains it.
+# Give both environments the same belay.dev/range, and give staging belay.dev/prereleases: "true".
+name: Release
+on:
+  push:
+    # A tag such as v1.2.0-rc.1 would stay a prerelease after its promotion.
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+permissions: {}
+env:
+  TAG: ${{ github.ref_name }}
+jobs:
+  staging:
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+    # The next release must not replace this one while your tests run.
+    concurrency: staging
+    env:
+      # The name of the Deployment. In a group, any member will do.
+      TARGET: web
+      NAMESPACE: shop-staging
+      # The folder that serves the files of `cargo xtask dist`.
+      BELAY_DOWNLOADS: https://downloads.example/belay
+      BELAY_VERSION: 0.7.0
+      # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
+      PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        # The token can promote a release, so the build and the tests should not find it.
+        persist-credentials: false
+    # These four steps build the image. Yours can differ, but must have pushed it when they end.
+    - uses: docker/login-action@v4
+      with:
+        registry: ghcr.io
+        username: ${{ github.actor }}
+        password: ${{ github.token }}
+    - uses: docker/metadata-action@v6
+      id: image
+      with:
+        images: ghcr.io/${{ github.repository }}
+        # This makes the tag 1.2.0 from v1.2.0, and does not move `latest` to an untested image.
+        tags: type=semver,pattern={{version}}
+        flavor: latest=false
+    - name: Look for the image of an earlier attempt
+      # A second build would give production another image than staging has tested.
+      id: earlier
+      if: github.run_attempt != '1'
+      env:
+        IMAGE: ${{ steps.image.outputs.tags }}
+      run: if docker buildx imagetools inspect "$IMAGE"; then echo built=true >> "$GITHUB_OUTPUT"; fi
+    - uses: docker/build-push-action@v7
+      if: steps.earlier.outputs.built != 'true'
+      with:
+        context: .
+        push: true
+        tags: ${{ steps.image.outputs.tags }}
+    - name: Get the kubectl plugin
+      run: |
+        tools=$(mktemp -d "$RUNNER_TEMP/belay.XXXXXX")
+        archive="kubectl-release-v$BELAY_VERSION-linux-amd64.tar.gz"
+        curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
+        echo "$PLUGIN_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
+        tar -xzf "$tools/$archive" -C "$tools" kubectl-release
+        echo "$tools" >> "$GITHUB_PATH"
+    - name: Log in to staging
+      # You can replace this step with your cloud provider's login.
+      env:
+        KUBECONFIG_TEXT: ${{ secrets.STAGING_KUBECONFIG }}
+      run: |
+        kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
+        printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
+        echo "KUBECONFIG=$kubeconfig" >> "$GITHUB_ENV"
+    - name: Publish a pre-release, unless an earlier attempt has
+      # Do not add --target. GitHub refuses the job's token if that commit changes a workflow.
+      env:
+        GH_TOKEN: ${{ github.token }}
+      run: |
+        if ! gh release view "$TAG" --repo "$GITHUB_REPOSITORY" > /dev/null 2>&1; then
+          gh release create "$TAG" --repo "$GITHUB_REPOSITORY" --prerelease --verify-tag --generate-notes
+        fi
+    - name: Wait until the version is healthy in staging
+      run: kubectl release status "$TARGET" --namespace "$NAMESPACE" --until ready --for "$TAG" --timeout 30m
+    # Add the steps that test staging here.
+
+  # This job is separate, so that it can wait for a reviewer, or run again, after staging has moved on.
+  production:
+    needs: staging
+    runs-on: ubuntu-24.04
+    # You can give this environment required reviewers in the repository's settings.
+    environment: production
+    permissions:
+      contents: write
+    steps:
+    - name: Promote the release
+      # Without --latest, GitHub would keep its old latest release.
+      env:
+        GH_TOKEN: ${{ github.token }}
+      run: gh release edit "$TAG" --repo "$GITHUB_REPOSITORY" --prerelease=false --latest
