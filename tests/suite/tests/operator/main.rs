@@ -35,6 +35,7 @@ mod selection;
 mod silence;
 mod tags;
 mod verdict;
+mod waits;
 mod warmup;
 
 use belay_suite::{operator::support, scripted_registry};
