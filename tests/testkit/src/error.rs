@@ -48,6 +48,8 @@ pub enum TestbedError {
     Client { identity: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("could not {what}")]
     Api { what: String, source: Box<kube::Error> },
+    #[error("etcd's call `{call}` failed")]
+    Etcd { call: &'static str, source: Box<dyn std::error::Error + Send + Sync> },
     /// A tool that a test runs ended with an error.
     #[error("`{command}` failed ({status}):\n{stderr}")]
     Tool { command: String, status: String, stderr: String },

@@ -86,6 +86,7 @@ impl Cluster {
         let cluster = Self {
             kubelet: None,
             processes: Vec::new(),
+            etcd_url: None,
             access: place.access.clone(),
             authority: Authority::new()?,
             components,

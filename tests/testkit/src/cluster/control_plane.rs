@@ -28,6 +28,8 @@ const CONTROLLERS: &str = "deployment-controller,replicaset-controller,\
 pub(super) struct ControlPlane {
     pub(super) access: Access,
     pub(super) authority: Authority,
+    pub(super) etcd_url: String,
+    /// etcd, the API server, and then the others.
     pub(super) processes: Vec<Process>,
 }
 
@@ -81,17 +83,7 @@ pub(super) async fn start(
     let (etcd, etcd_url) = starter.etcd(options.ports.etcd).await?;
     let apiserver = starter.apiserver(api_port, &etcd_url, options)?;
     let client = super::client(&admin, "the administrator")?;
-    apiserver
-        .ready(START, || async {
-            // /readyz succeeds before the bootstrap roles exist.
-            client.request_text(request("/readyz")).await.map_err(|error| chain(&error))?;
-            client
-                .request_text(request("/apis/rbac.authorization.k8s.io/v1/clusterroles/view"))
-                .await
-                .map_err(|error| chain(&error))
-                .map(drop)
-        })
-        .await?;
+    wait_for_apiserver(&apiserver, &client).await?;
 
     let mut processes = vec![etcd, apiserver];
     if options.scheduler {
@@ -110,7 +102,37 @@ pub(super) async fn start(
             .await?;
         processes.push(manager);
     }
-    Ok(ControlPlane { access: admin, authority: starter.authority, processes })
+    Ok(ControlPlane { access: admin, authority: starter.authority, etcd_url, processes })
+}
+
+pub(super) async fn wait_for_etcd(etcd: &Process, url: &str) -> Result<(), TestbedError> {
+    let health = format!("{url}/health");
+    let http = reqwest::Client::new();
+    etcd.ready(START, || async {
+        let answer = http.get(&health).send().await.map_err(|error| chain(&error))?;
+        match answer.status().as_u16() {
+            200 => Ok(()),
+            status => Err(format!("/health answers {status}")),
+        }
+    })
+    .await
+}
+
+pub(super) async fn wait_for_apiserver(
+    apiserver: &Process,
+    client: &kube::Client,
+) -> Result<(), TestbedError> {
+    apiserver
+        .ready(START, || async {
+            // /readyz succeeds before the bootstrap roles exist.
+            client.request_text(request("/readyz")).await.map_err(|error| chain(&error))?;
+            client
+                .request_text(request("/apis/rbac.authorization.k8s.io/v1/clusterroles/view"))
+                .await
+                .map_err(|error| chain(&error))
+                .map(drop)
+        })
+        .await
 }
 
 fn wanted_or_free_port(name: &str, wanted: Option<u16>) -> Result<u16, TestbedError> {
@@ -189,17 +211,7 @@ impl Starter<'_> {
         ]);
 
         let process = self.run.spawn("etcd", command)?;
-        let health = format!("{client}/health");
-        let http = reqwest::Client::new();
-        process
-            .ready(START, || async {
-                let answer = http.get(&health).send().await.map_err(|error| chain(&error))?;
-                match answer.status().as_u16() {
-                    200 => Ok(()),
-                    status => Err(format!("/health answers {status}")),
-                }
-            })
-            .await?;
+        wait_for_etcd(&process, &client).await?;
         Ok((process, client))
     }
 

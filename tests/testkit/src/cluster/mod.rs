@@ -7,6 +7,7 @@ mod nodes;
 pub mod pki;
 mod rbac;
 pub mod real_node;
+pub mod restore;
 
 use std::{
     fs::File,
@@ -123,6 +124,8 @@ pub struct Cluster {
     // Dropped in this order: the kubelet, the processes, the run's folder.
     kubelet: Option<Kubelet>,
     processes: Vec<Process>,
+    /// `None` if another process has started the control plane.
+    etcd_url: Option<String>,
     access: Access,
     authority: Authority,
     components: Components,
@@ -210,6 +213,7 @@ impl Cluster {
         let mut cluster = Self {
             kubelet: None,
             processes: plane.processes,
+            etcd_url: Some(plane.etcd_url),
             access: plane.access,
             authority: plane.authority,
             components,

@@ -131,6 +131,10 @@ where
             pending().await
         }
         Fault::HangAfter => pending().await,
+        Fault::HoldAfter(hold) => {
+            process.outlive(hold.wait()).await;
+            reply.map(|response| response.map(|body| FaultBody::whole(body, process)))
+        }
         Fault::ResetAfter => reply.and_then(|_| Err(reset())),
         Fault::AnswerAfter(answer) => reply.map(|_| injected_response(answer, process)),
         Fault::Truncate { after_bytes, end } => reply
@@ -157,6 +161,7 @@ async fn complete_unsent<C>(
         | Fault::CrashAfter
         | Fault::AnswerAfter(_)
         | Fault::HangAfter
+        | Fault::HoldAfter(_)
         | Fault::ResetAfter
         | Fault::Truncate { .. } => pending().await,
     }

@@ -47,6 +47,7 @@
 mod body;
 mod call;
 mod client;
+mod hold;
 mod layer;
 mod plan;
 mod relay;
@@ -63,6 +64,7 @@ pub use self::{
     body::FaultBody,
     call::{CallId, PatchKind, Resource, Target, Verb},
     client::{ReqwestService, client, client_with},
+    hold::Hold,
     layer::{FaultLayer, Faulty},
     plan::{FaultPlan, plans_for},
     relay::Relay,
@@ -90,6 +92,8 @@ pub enum Fault {
     Hang,
     /// The server has committed, but the caller waits until it gives up.
     HangAfter,
+    /// The server has committed, but its answer arrives only when the test releases it.
+    HoldAfter(Hold),
     /// Nothing is sent and the caller gets "connection reset".
     Reset,
     /// The server has committed, but the caller gets "connection reset".
@@ -179,6 +183,7 @@ impl Fault {
             | Self::CrashAfter
             | Self::AnswerAfter(_)
             | Self::HangAfter
+            | Self::HoldAfter(_)
             | Self::ResetAfter
             | Self::Truncate { .. } => true,
             Self::CrashBefore | Self::Answer(_) | Self::Hang | Self::Reset => false,
@@ -196,6 +201,7 @@ impl fmt::Display for Fault {
             Self::AnswerAfter(answer) => write!(f, "answer {} after", answer.status.as_u16()),
             Self::Hang => f.write_str("hang"),
             Self::HangAfter => f.write_str("hang after"),
+            Self::HoldAfter(_) => f.write_str("hold after"),
             Self::Reset => f.write_str("reset"),
             Self::ResetAfter => f.write_str("reset after"),
             Self::Truncate { after_bytes, end } => {

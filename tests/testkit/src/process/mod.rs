@@ -45,6 +45,8 @@ pub struct Run {
 #[derive(Debug)]
 pub struct Process {
     name: String,
+    /// Kept so that the process can be started again.
+    command: Mutex<Command>,
     child: Mutex<Child>,
     log: PathBuf,
     supervisor: Supervisor,
@@ -93,24 +95,41 @@ impl Run {
             .map_err(TestbedError::file("create", &log))?;
         let copy = output.try_clone().map_err(TestbedError::file("open", &log))?;
 
-        let program = PathBuf::from(command.get_program());
-        let child = command
+        command
             .env(RUN_VARIABLE, &self.folder)
             .stdin(Stdio::null())
             .stdout(output)
             .stderr(copy)
-            .process_group(self.supervisor.group())
-            .spawn()
-            .map_err(|source| TestbedError::Start { name: name.to_owned(), program, source })?;
+            .process_group(self.supervisor.group());
+        let child = self.spawn_child(name, &mut command)?;
 
-        self.supervisor.add(child.id());
-        stale::record(&self.folder, child.id());
         Ok(Process {
             name: name.to_owned(),
+            command: Mutex::new(command),
             child: Mutex::new(child),
             log,
             supervisor: self.supervisor.clone(),
         })
+    }
+
+    /// Starts a process that was killed again, with the same arguments and the same log.
+    pub(crate) fn spawn_again(&self, process: &Process) -> Result<(), TestbedError> {
+        let mut command = process.command.lock().unwrap_or_else(PoisonError::into_inner);
+        *process.child() = self.spawn_child(&process.name, &mut command)?;
+        Ok(())
+    }
+
+    fn spawn_child(&self, name: &str, command: &mut Command) -> Result<Child, TestbedError> {
+        let program = PathBuf::from(command.get_program());
+        let child = command.spawn().map_err(|source| TestbedError::Start {
+            name: name.to_owned(),
+            program,
+            source,
+        })?;
+
+        self.supervisor.add(child.id());
+        stale::record(&self.folder, child.id());
+        Ok(child)
     }
 }
 

@@ -218,6 +218,22 @@ async fn a_hanging_call_ends_with_the_callers_own_timeout() {
     assert!(service.call(get("/version")).await.is_ok());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_held_answer_arrives_when_it_is_released() {
+    let plan = FaultPlan::new();
+    let hold = belay_testkit::fault::Hold::default();
+    plan.inject(Calls::any(), Nth::Every, Fault::HoldAfter(hold.clone()));
+    let fake = Fake::default();
+    assert!(!hold.is_holding());
+
+    let mut call = fake.below(&plan).call(get("/version"));
+    assert!(tokio::time::timeout(Duration::from_hours(1), &mut call).await.is_err());
+    assert_eq!((fake.count(), hold.is_holding()), (1, true));
+
+    hold.release();
+    assert_eq!(call.await.unwrap().status(), StatusCode::OK);
+}
+
 /// The one event that the server sends, with its newline.
 const EVENT: u64 = OBJECT.len() as u64 + r#"{"type":"ADDED","object":}"#.len() as u64 + 1;
 
