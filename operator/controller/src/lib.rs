@@ -8,12 +8,14 @@
 pub mod admin;
 pub mod cli;
 pub mod config;
+mod conflicts;
 pub mod exit;
 pub mod explain;
 mod forge;
 mod handle;
 mod images;
 mod key;
+mod list_requests;
 mod listen;
 mod lookups;
 mod memory;

@@ -10,7 +10,7 @@ use std::{
 };
 
 use belay_adapters::cluster::{JumpGuard, PodSelector, PodWatch, TemplatesUnknown};
-use belay_api::{Release, Rollback, target::TargetStatus};
+use belay_api::{AutomatedRollbackPolicy, Release, Rollback, target::TargetStatus};
 use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
@@ -19,12 +19,13 @@ use belay_engine::{
     migration::{MigrationObjects, MigrationQuery, RefusedJob},
     observed::{DryRun, Fact, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler},
     placement::Placement,
-    plan::{Intent, PlannedEvent},
+    plan::{Intent, PlannedEvent, StatusMessages},
     selection::ReleaseQuery,
 };
 use tokio::time::Instant;
 
 use crate::{
+    conflicts::Conflicts,
     key::{Key, WorkloadId},
     lookups::Lookups,
     stores::Workload,
@@ -40,7 +41,7 @@ pub(crate) struct Memory(Mutex<HashMap<Key, Box<KeyState>>>);
 /// What is remembered about one key.
 #[derive(Default)]
 pub(crate) struct KeyState {
-    // The next four fields belong to the target, so they are kept when its workload is replaced.
+    // The fields up to `workload` belong to the key, so they stay when its workload is replaced.
     /// The lists of Argo Rollouts' analysis templates.
     pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
     pub(crate) analysis_error: Option<AnalysisError>,
@@ -48,6 +49,10 @@ pub(crate) struct KeyState {
     /// the call.
     pub(crate) driver_calls: Lookups<DriverCall, Option<AnsweredCall>>,
     pub(crate) unreported: UnreportedWrites,
+    pub(crate) unanswered_status: Option<Box<StatusWrite>>,
+    pub(crate) conflicts: Option<Box<Conflicts>>,
+    /// The end of the delay that the API server has asked for.
+    pub(crate) throttled_until: Option<Instant>,
 
     /// The workload that the remaining fields are about.
     workload: Option<WorkloadId>,
@@ -121,19 +126,28 @@ struct Backoff {
     delay: Duration,
 }
 
-/// Releases and Rollbacks as they were before the operator wrote their status, for comparison
-/// afterwards. The stores cannot provide that, because the watch may deliver the new version before
-/// the response to the write arrives, or the response may be lost.
+/// Objects as they were before the operator wrote their status, for comparison afterwards. The
+/// stores cannot provide that, because the watch may deliver the new version before the response to
+/// the write arrives, or the response may be lost.
 #[derive(Default, Clone)]
 pub(crate) struct UnreportedWrites {
     pub(crate) releases: BTreeMap<String, Arc<Release>>,
     pub(crate) rollbacks: BTreeMap<String, Arc<Rollback>>,
+    pub(crate) policies: BTreeMap<String, Arc<AutomatedRollbackPolicy>>,
 }
 
 impl UnreportedWrites {
     pub(crate) fn is_empty(&self) -> bool {
-        self.releases.is_empty() && self.rollbacks.is_empty()
+        self.releases.is_empty() && self.rollbacks.is_empty() && self.policies.is_empty()
     }
+}
+
+/// A write of a ReleaseTarget's status, and what must be announced once it is stored.
+pub(crate) struct StatusWrite {
+    pub(crate) before: Option<TargetStatus>,
+    pub(crate) sent: TargetStatus,
+    pub(crate) messages: StatusMessages,
+    pub(crate) events: Vec<PlannedEvent>,
 }
 
 /// One read of a ScaledObject and its HPA.
@@ -195,7 +209,9 @@ impl Memory {
             && state.templates.is_empty()
             && state.analysis_error.is_none()
             && state.driver_calls.is_empty()
-            && state.unreported.is_empty();
+            && state.unreported.is_empty()
+            && state.conflicts.is_none()
+            && state.throttled_until.is_none();
         if is_empty {
             states.remove(key);
         }
@@ -216,13 +232,25 @@ impl KeyState {
         let id = workload.map(|workload| &workload.id);
         // Without a workload, the fields that are about one are cleared at every reconcile.
         if id.is_none() || id != self.workload.as_ref() {
-            let Self { templates, analysis_error, driver_calls, unreported, release_query, .. } =
-                mem::take(self);
+            let Self {
+                templates,
+                analysis_error,
+                driver_calls,
+                unreported,
+                unanswered_status,
+                conflicts,
+                throttled_until,
+                release_query,
+                ..
+            } = mem::take(self);
             *self = Self {
                 templates,
                 analysis_error,
                 driver_calls,
                 unreported,
+                unanswered_status,
+                conflicts,
+                throttled_until,
                 // Kept so that `Operator::follow_source` can tell the poller to stop reading for
                 // this target.
                 release_query,
@@ -265,6 +293,12 @@ impl KeyState {
 
     pub(crate) fn reset_backoff(&mut self) {
         self.backoff = None;
+    }
+
+    /// Ends a series of failed or refused writes.
+    pub(crate) fn record_answered_write(&mut self) {
+        self.reset_backoff();
+        self.conflicts = None;
     }
 
     /// Stores a refused apply, and counts how often in a row it was refused in that way.

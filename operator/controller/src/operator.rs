@@ -21,6 +21,7 @@ use crate::{
     config::{AllowRules, AnalysisConfig},
     images::ImageChecker,
     key::Key,
+    list_requests::ListRequests,
     lookups::{Lookups, Ticket},
     memory::{KeyState, Memory},
     metrics::Metrics,
@@ -38,6 +39,7 @@ pub(crate) struct Operator {
     pub(crate) client: kube::Client,
     pub(crate) clock: ServerClock,
     pub(crate) stores: Arc<Stores>,
+    pub(crate) list_requests: ListRequests,
     /// What each key has learned in earlier reconciles.
     pub(crate) memory: Memory,
     /// Which targets are starting a rollout, and which wait until they may.

@@ -137,6 +137,7 @@ async fn run_as_leader(
         client: operator.client.clone(),
         namespace,
         stores: operator.stores.clone(),
+        list_requests: &operator.list_requests,
         tasks: &mut tasks,
         start_guard,
         ready_guard,

@@ -4,7 +4,7 @@ use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::{
     AnalysisRun, ScaledObject,
-    watch::{Cache, ObjectName, ObjectNames, Recovery, watch},
+    watch::{Cache, Recovery, http_status, watch},
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
@@ -16,17 +16,14 @@ use k8s_openapi::{
         batch::v1::CronJob,
     },
 };
-use kube::{
-    Api,
-    runtime::watcher::{self, Error},
-};
+use kube::{Api, api::ListParams, runtime::watcher::Error};
 use serde::de::DeserializeOwned;
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
-    key::NamespacedName,
+    list_requests::{ListListener, ListRequests},
     operator::Operator,
-    stores::{CachedKind, Stores, WatchedRelease, WatchedWorkload},
+    stores::{CachedKind, Stores, Watched, WatchedRelease, WatchedWorkload},
 };
 
 /// Retry delay for an optional kind that is missing or forbidden.
@@ -40,6 +37,7 @@ pub(crate) struct Watches<'a> {
     /// The only namespace that is followed, or `None` for all.
     pub(crate) namespace: Option<String>,
     pub(crate) stores: Arc<Stores>,
+    pub(crate) list_requests: &'a ListRequests,
     pub(crate) tasks: &'a mut JoinSet<()>,
     /// Each watch holds a clone of this sender until it has read enough for reconciles to start.
     /// The channel closes when the last clone is dropped.
@@ -104,16 +102,13 @@ impl Watches<'_> {
             stores: self.stores.clone(),
             start_guard: Some(self.start_guard.clone()),
             ready_guard: Some(self.ready_guard.clone()),
-            before_list: Vec::new(),
+            list_requests: self.list_requests.listener(K::KIND),
             received_objects: 0,
             failures: 0,
             logged_status: None,
         };
-        let config = watcher::Config {
-            label_selector,
-            ..watcher::Config::default().page_size(K::PAGE_SIZE)
-        };
-        self.tasks.spawn(watch(api, config, feeder));
+        let params = ListParams { label_selector, ..ListParams::default().limit(K::PAGE_SIZE) };
+        self.tasks.spawn(watch(api, params, feeder));
     }
 }
 
@@ -122,9 +117,7 @@ struct StoreFeeder {
     stores: Arc<Stores>,
     start_guard: Option<mpsc::Sender<()>>,
     ready_guard: Option<mpsc::Sender<()>>,
-    /// The objects that were in the store when the current list started. Only these are removed if
-    /// the list lacks them, because any other may be newer than the list.
-    before_list: Vec<NamespacedName>,
+    list_requests: ListListener,
     received_objects: u32,
     failures: u32,
     /// The HTTP status of the last refusal that was logged.
@@ -153,8 +146,8 @@ impl StoreFeeder {
         // After a 403 the objects may still exist, so the store keeps those that it has.
         if code == 404 {
             // Its objects went with its CRD, so treat this as an empty list.
-            Cache::<K>::list_started(self);
-            Cache::<K>::retain(self, &ObjectNames::new());
+            self.stores.follow(K::KIND, Watched::ListRequested);
+            self.stores.follow(K::KIND, Watched::ListEnded(""));
         }
 
         self.stop_delaying_startup();
@@ -163,8 +156,13 @@ impl StoreFeeder {
 }
 
 impl<K: CachedKind> Cache<K> for StoreFeeder {
-    fn put(&mut self, object: K) {
-        object.put(&self.stores);
+    fn list_requested(&mut self) {
+        self.stores.follow(K::KIND, Watched::ListRequested);
+    }
+
+    fn listed(&mut self, object: K, list_version: &str) {
+        self.stores.follow(K::KIND, Watched::Listed(object.into(), list_version));
+
         self.received_objects = self.received_objects.saturating_add(1);
         // Let reconciles start early only once a full page has arrived. A shorter list is about to
         // end anyway.
@@ -173,26 +171,23 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
         }
     }
 
-    fn list_started(&mut self) {
-        self.before_list = K::names(&self.stores);
-    }
-
-    fn remove(&mut self, object: &K) {
-        K::remove(&self.stores, &NamespacedName::from_metadata(object.meta()));
-    }
-
-    fn retain(&mut self, listed: &ObjectNames) {
-        for id in std::mem::take(&mut self.before_list) {
-            let name =
-                ObjectName { namespace: id.namespace.to_string(), name: id.name.to_string() };
-            if !listed.contains(&name) {
-                K::remove(&self.stores, &id);
-            }
-        }
-        K::on_list_end(&self.stores);
+    fn list_ended(&mut self, list_version: &str) {
+        self.stores.follow(K::KIND, Watched::ListEnded(list_version));
 
         self.stop_delaying_startup();
         self.logged_status = None;
+    }
+
+    fn changed(&mut self, object: K) {
+        self.stores.follow(K::KIND, Watched::Changed(object.into()));
+    }
+
+    fn deleted(&mut self, object: &K) {
+        self.stores.follow(K::KIND, Watched::Deleted(object.meta()));
+    }
+
+    async fn wants_list(&mut self) {
+        self.list_requests.next().await;
     }
 
     async fn failed(&mut self, error: Error) -> Recovery {
@@ -220,14 +215,5 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
             self.stop_delaying_startup();
         }
         Recovery::Resume
-    }
-}
-
-fn http_status(error: &Error) -> Option<u16> {
-    match error {
-        Error::InitialListFailed(kube::Error::Api(status))
-        | Error::WatchStartFailed(kube::Error::Api(status))
-        | Error::WatchFailed(kube::Error::Api(status)) => Some(status.code),
-        _ => None,
     }
 }

@@ -87,7 +87,7 @@ impl RequestError {
         self.status().is_some_and(|status| status.code == 400)
     }
 
-    pub(super) fn is_not_found(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         self.status().is_some_and(|status| status.code == 404)
     }
 

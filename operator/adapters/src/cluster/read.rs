@@ -13,12 +13,16 @@ use kube::{
     api::{GetParams, ListParams, LogParams},
     core::ObjectList,
 };
+use serde::de::DeserializeOwned;
 
 use super::{
     RequestError,
     send::{ApiSender, REQUEST_TIMEOUT, request_builder, within, workload_request_builder},
 };
 use crate::Clock;
+
+/// The timeout for listing the Releases of one target, while the API server is busy with all.
+const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Reads from the API server, for decisions that must not rest on a stale cache.
 #[derive(Debug, Clone)]
@@ -92,6 +96,25 @@ impl Reader {
         // This is more than Belay keeps, so that the kept part begins with a whole line.
         let end = self.sender.send_for_end(&operation, request, 2 * MAX_BYTES);
         within(timeout, &operation, end).await
+    }
+
+    /// Lists the Releases of a target. `K` is a type that can be read from a Release.
+    pub async fn list_releases<K>(
+        &self,
+        namespace: &str,
+        target: &str,
+    ) -> Result<Vec<K>, RequestError>
+    where
+        K: Clone + DeserializeOwned,
+    {
+        // Without a page size the API server answers from its cache, and still consistently.
+        let by_target = ListParams::default().fields(&format!("config.targetName={target}"));
+        let request = request_builder::<Release>(namespace).list(&by_target);
+
+        let operation = format!("list the Releases of {namespace}/{target}");
+        let list: ObjectList<K> =
+            self.sender.send_within(LIST_TIMEOUT, &operation, request).await?;
+        Ok(list.items)
     }
 
     /// Lists the Rollbacks of a target.

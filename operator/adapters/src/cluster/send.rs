@@ -91,7 +91,17 @@ impl ApiSender {
         operation: &str,
         request: BuiltRequest,
     ) -> Result<T, RequestError> {
-        within(self.timeout, operation, self.send_and_parse(operation, request)).await
+        self.send_within(self.timeout, operation, request).await
+    }
+
+    /// Like `send`, with another timeout.
+    pub(super) async fn send_within<T: DeserializeOwned>(
+        &self,
+        timeout: Duration,
+        operation: &str,
+        request: BuiltRequest,
+    ) -> Result<T, RequestError> {
+        within(timeout, operation, self.send_and_parse(operation, request)).await
     }
 
     /// Sends a request whose response may be any bytes of any length, and returns the last `limit`
@@ -180,13 +190,15 @@ impl ApiSender {
 
     /// Turns an error response into an error of the right class.
     fn classify_response(&self, operation: &str, head: &Parts, body: &[u8]) -> RequestError {
-        let now = retry_after::parse_date_header(&head.headers).unwrap_or_else(|| self.clock.now());
+        let now = self.clock.now();
+        let date = retry_after::parse_date_header(&head.headers).unwrap_or(now);
         let mut status = parse_status(body);
         status.code = head.status.as_u16();
 
         let requested_wait =
-            retry_after::in_headers(&head.headers, now).or_else(|| wait_in_body(&status));
+            retry_after::in_headers(&head.headers, date).or_else(|| wait_in_body(&status));
 
+        // `Date` has whole seconds, so a delay that counted from it could end a second too early.
         let class = classify_status(&status, requested_wait, now);
         RequestError::new(operation, class, Cause::Refused(Box::new(status)))
     }
@@ -380,12 +392,15 @@ mod tests {
         assert!(error.source().unwrap().to_string().contains(text));
     }
 
+    #[rstest]
+    #[case::seconds("10")]
+    #[case::date("Sun, 01 Mar 2026 13:00:10 GMT")]
     #[tokio::test]
-    async fn the_wait_counts_from_the_date_of_the_answer() {
-        let answer =
-            Scripted::refusal(429, "TooManyRequests", "", json!({ "retryAfterSeconds": 10 }))
-                .with_header("date", "Sun, 01 Mar 2026 13:00:00 GMT");
-        let until = "2026-03-01T13:00:10Z".parse().unwrap();
+    async fn the_wait_counts_from_the_arrival_of_the_answer(#[case] retry_after: &str) {
+        let answer = Scripted::refusal(429, "TooManyRequests", "", json!({}))
+            .with_header("retry-after", retry_after)
+            .with_header("date", "Sun, 01 Mar 2026 13:00:00 GMT");
+        let until = "2026-03-01T12:00:10Z".parse().unwrap();
         assert_eq!(send(answer).await.unwrap_err().class(), ErrorClass::Throttled { until });
     }
 

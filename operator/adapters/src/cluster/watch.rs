@@ -1,106 +1,210 @@
 //! The list-and-watch loop behind every cache of the operator.
+//!
+//! kube's `watcher` does not say at which resourceVersion a list was made. The stores need that to
+//! tell whether the answer to a write is older or newer than the list.
 
-use std::{collections::HashSet, fmt::Debug, mem, pin::pin};
+use std::{fmt::Debug, future::pending, pin::pin, time::Duration};
 
 use futures::StreamExt as _;
 use kube::{
-    Api, Resource, ResourceExt as _,
+    Api, Resource,
+    api::{ListParams, WatchEvent, WatchParams},
     runtime::{
         utils::Backoff as _,
-        watcher::{self, DefaultBackoff, Error, Event, watcher},
+        watcher::{DefaultBackoff, Error},
     },
 };
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// The time after which the server ends each watch, so that a quiet watch can be told from a dead
-/// connection. If kube hears nothing for five seconds more, it resumes on a new connection.
+/// connection.
 const WATCH_SECONDS: u32 = 45;
-
-/// Identifies an object of a known kind.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct ObjectName {
-    /// Empty for an object that is not in a namespace, such as a Node.
-    pub namespace: String,
-    pub name: String,
-}
-
-pub type ObjectNames = HashSet<ObjectName>;
+/// After this much silence, the watch resumes on a new connection.
+const MAX_SILENCE: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 5);
+/// A 410 this soon after a list shows that the list has not helped.
+const SOON_AFTER_LIST: Duration = Duration::from_secs(10);
 
 /// A store that a watch keeps up to date.
-pub trait Cache<K> {
-    /// Stores an object that was listed, added or modified.
-    fn put(&mut self, object: K);
-    fn remove(&mut self, object: &K);
-    /// Called when the first page of a list has arrived. The watch will report every later change.
-    fn list_started(&mut self) {}
-    /// Called when a list is complete. Objects that are not in `listed` were deleted while no watch
-    /// was running.
-    fn retain(&mut self, listed: &ObjectNames);
+pub trait Cache<K>: Send {
+    /// Called before the first page of a list is requested. That list may never end.
+    fn list_requested(&mut self);
+    /// Stores an object of the list that has this resourceVersion.
+    fn listed(&mut self, object: K, list_version: &str);
+    /// Called when a list is complete. The watch will report every later change.
+    fn list_ended(&mut self, list_version: &str);
+    /// Stores an object that was added or modified.
+    fn changed(&mut self, object: K);
+    fn deleted(&mut self, object: &K);
     /// Called when a request fails. The watch continues after the future completes.
     fn failed(&mut self, error: Error) -> impl Future<Output = Recovery> + Send;
+
+    /// Completes if the cache needs a new list. It is awaited only while the watch waits for the
+    /// server, and is dropped whenever the server has sent something.
+    fn wants_list(&mut self) -> impl Future<Output = ()> + Send {
+        pending()
+    }
 }
 
 /// How a watch continues after an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recovery {
-    /// Resume from the last resourceVersion, after a back-off.
+    /// Resume from the last resourceVersion after a back-off, or list again if it has expired.
     Resume,
     /// List again at once.
     Relist,
 }
 
-/// Keeps `cache` up to date with the objects of `api` until the future is dropped.
-pub async fn watch<K>(api: Api<K>, config: watcher::Config, mut cache: impl Cache<K>)
+/// Keeps `cache` up to date with the objects of `api` until the future is dropped. `params` has the
+/// page size and the label selector.
+pub async fn watch<K>(api: Api<K>, params: ListParams, cache: impl Cache<K>)
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    let config = config.timeout(WATCH_SECONDS);
-    // kube resets its own back-off with each list, so it never slows a list that keeps failing.
-    let mut backoff = DefaultBackoff::default();
-    loop {
-        let mut events = pin!(watcher(api.clone(), config.clone()));
-        let mut listed = ObjectNames::new();
-        while let Some(event) = events.next().await {
-            if matches!(event, Ok(Event::Apply(_) | Event::Delete(_))) {
-                backoff.reset();
-            }
-            let is_first_page =
-                listed.is_empty() && matches!(event, Ok(Event::InitApply(_) | Event::InitDone));
-            if is_first_page {
-                cache.list_started();
-            }
+    let mut watcher =
+        Watcher { api, params, cache, version: None, backoff: DefaultBackoff::default() };
+    // Whether a 410 has caused the last list.
+    let mut had_expired = false;
+    let mut list_ended = Instant::now();
 
-            match event {
-                Ok(Event::Init) => listed.clear(),
-                Ok(Event::InitApply(object)) => {
-                    let namespace = object.namespace().unwrap_or_default();
-                    listed.insert(ObjectName { namespace, name: object.name_any() });
-                    cache.put(object);
-                }
-                Ok(Event::InitDone) => cache.retain(&mem::take(&mut listed)),
-                Ok(Event::Apply(object)) => cache.put(object),
-                Ok(Event::Delete(object)) => cache.remove(&object),
-                Err(error) => {
-                    if cache.failed(error).await == Recovery::Relist {
-                        break;
-                    }
-                    let wait = backoff.next().unwrap_or_default();
-                    #[expect(
-                        clippy::disallowed_methods,
-                        reason = "the back-off after a failed list"
-                    )]
-                    tokio::time::sleep_until(Instant::now() + wait).await;
-                }
-            }
+    loop {
+        let result = if let Some(version) = watcher.version.clone() {
+            watcher.follow(&version).await
+        } else {
+            let result = watcher.list().await;
+            list_ended = Instant::now();
+            result
+        };
+        let Err(error) = result else { continue };
+
+        let has_expired = is_expired(&error);
+        let is_repeated = had_expired && list_ended.elapsed() < SOON_AFTER_LIST;
+        let recovery = watcher.cache.failed(error).await;
+        if has_expired || recovery == Recovery::Relist {
+            watcher.version = None;
+            had_expired = has_expired;
+        }
+
+        let lists_at_once = recovery == Recovery::Relist || (has_expired && !is_repeated);
+        if !lists_at_once {
+            let wait = watcher.backoff.next().unwrap_or_default();
+            #[expect(clippy::disallowed_methods, reason = "the back-off after a failed request")]
+            tokio::time::sleep_until(Instant::now() + wait).await;
         }
     }
 }
 
+struct Watcher<K, C> {
+    api: Api<K>,
+    params: ListParams,
+    cache: C,
+    /// Where the watch resumes, or `None` if a list is due.
+    version: Option<String>,
+    /// Only an event resets it, so that it also slows down lists whose watches keep failing.
+    backoff: DefaultBackoff,
+}
+
+impl<K, C> Watcher<K, C>
+where
+    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+    C: Cache<K>,
+{
+    /// Lists all pages.
+    async fn list(&mut self) -> Result<(), Error> {
+        self.cache.list_requested();
+
+        let mut params = self.params.clone();
+        loop {
+            let page = self.api.list(&params).await.map_err(Error::InitialListFailed)?;
+            // All pages of a list have the same resourceVersion.
+            let version = page.metadata.resource_version.filter(|version| !version.is_empty());
+            let version = version.ok_or(Error::NoResourceVersion)?;
+            for object in page.items {
+                self.cache.listed(object, &version);
+            }
+
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if params.continue_token.is_none() {
+                self.cache.list_ended(&version);
+                self.version = Some(version);
+                return Ok(());
+            }
+        }
+    }
+
+    /// Follows one watch until it ends or falls silent, or until the cache wants a list.
+    async fn follow(&mut self, version: &str) -> Result<(), Error> {
+        let params = WatchParams {
+            label_selector: self.params.label_selector.clone(),
+            ..WatchParams::default().timeout(WATCH_SECONDS)
+        };
+        let api = self.api.clone();
+        let Some(events) = self.unless_list_is_wanted(api.watch(&params, version)).await else {
+            return Ok(());
+        };
+        let mut events = pin!(events.map_err(Error::WatchStartFailed)?);
+
+        while let Some(Ok(Some(event))) =
+            self.unless_list_is_wanted(timeout(MAX_SILENCE, events.next())).await
+        {
+            match event.map_err(Error::WatchFailed)? {
+                WatchEvent::Added(object) | WatchEvent::Modified(object) => {
+                    self.advance_to(&object)?;
+                    self.cache.changed(object);
+                }
+                WatchEvent::Deleted(object) => {
+                    self.advance_to(&object)?;
+                    self.cache.deleted(&object);
+                }
+                WatchEvent::Bookmark(bookmark) => {
+                    self.version = Some(bookmark.metadata.resource_version);
+                }
+                WatchEvent::Error(status) => return Err(Error::WatchError(status)),
+            }
+        }
+        Ok(())
+    }
+
+    async fn unless_list_is_wanted<T>(&mut self, response: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.cache.wants_list() => {
+                self.version = None;
+                None
+            }
+            response = response => Some(response),
+        }
+    }
+
+    fn advance_to(&mut self, object: &K) -> Result<(), Error> {
+        // Without the event's resourceVersion, the watch cannot resume, and a list is due.
+        self.version = object.meta().resource_version.clone().filter(|version| !version.is_empty());
+        if self.version.is_none() {
+            return Err(Error::NoResourceVersion);
+        }
+        self.backoff.reset();
+        Ok(())
+    }
+}
+
+/// The HTTP status with which the API server has refused a list or ended a watch.
+pub fn http_status(error: &Error) -> Option<u16> {
+    match error {
+        Error::InitialListFailed(kube::Error::Api(status))
+        | Error::WatchStartFailed(kube::Error::Api(status))
+        | Error::WatchFailed(kube::Error::Api(status))
+        | Error::WatchError(status) => Some(status.code),
+        _ => None,
+    }
+}
+
+/// Whether the API server no longer has the resourceVersion that was asked for.
+fn is_expired(error: &Error) -> bool {
+    http_status(error) == Some(410)
+}
+
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use k8s_openapi::api::core::v1::ConfigMap;
     use rstest::rstest;
     use serde_json::json;
@@ -108,17 +212,33 @@ mod tests {
     use super::*;
     use crate::cluster::{
         ServerClock, build_client_with_transport,
-        fake::{Scripted, Server},
+        fake::{Scripted, Server, refusal},
     };
 
-    impl Cache<ConfigMap> for &mut ObjectNames {
-        fn put(&mut self, _: ConfigMap) {}
+    /// Counts the objects of the last complete list.
+    #[derive(Default)]
+    struct Counter {
+        so_far: usize,
+        listed: usize,
+    }
 
-        fn remove(&mut self, _: &ConfigMap) {}
-
-        fn retain(&mut self, listed: &ObjectNames) {
-            self.clone_from(listed);
+    impl Cache<ConfigMap> for &mut Counter {
+        fn list_requested(&mut self) {
+            self.so_far = 0;
         }
+
+        fn listed(&mut self, _: ConfigMap, list_version: &str) {
+            assert_eq!(list_version, "1");
+            self.so_far += 1;
+        }
+
+        fn list_ended(&mut self, _: &str) {
+            self.listed = self.so_far;
+        }
+
+        fn changed(&mut self, _: ConfigMap) {}
+
+        fn deleted(&mut self, _: &ConfigMap) {}
 
         async fn failed(&mut self, _: Error) -> Recovery {
             Recovery::Resume
@@ -138,9 +258,8 @@ mod tests {
         }
     }
 
-    /// Watches for `seconds` of virtual time. Returns the requests and the number of listed
-    /// objects.
-    async fn watched(answers: Vec<Scripted>, seconds: u64) -> (Vec<&'static str>, usize) {
+    /// Watches for some virtual time. Returns the requests and the number of listed objects.
+    async fn watched(answers: Vec<Scripted>, duration: Duration) -> (Vec<&'static str>, usize) {
         let server = Server::answering(answers);
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));
@@ -148,15 +267,15 @@ mod tests {
         let api =
             Api::<ConfigMap>::all(build_client_with_transport(&config, &ServerClock::new(), send));
 
-        let mut listed = ObjectNames::new();
-        let watching = watch(api, watcher::Config::default(), &mut listed);
-        tokio::time::timeout(Duration::from_secs(seconds), watching).await.unwrap_err();
+        let mut counter = Counter::default();
+        let watching = watch(api, ListParams::default().limit(1), &mut counter);
+        timeout(duration, watching).await.unwrap_err();
 
         let requests = server.requests().into_iter().map(|request| {
             let has_param = |name: &&str| request.query.iter().any(|param| param.starts_with(name));
             ["watch", "continue"].into_iter().find(has_param).unwrap_or("list")
         });
-        (requests.collect(), listed.len())
+        (requests.collect(), counter.listed)
     }
 
     #[rstest]
@@ -167,7 +286,8 @@ mod tests {
         #[case] retry_after: Option<&str>,
         #[case] expected: std::ops::RangeInclusive<usize>,
     ) {
-        let (requests, _) = watched(vec![refused(429, retry_after); 50], 30).await;
+        let (requests, _) =
+            watched(vec![refused(429, retry_after); 50], Duration::from_secs(30)).await;
         assert!(expected.contains(&requests.len()), "{requests:?}");
     }
 
@@ -187,12 +307,44 @@ mod tests {
     ) {
         let refusal = refused(status, retry_after);
         let answers = vec![page("a", "next"), refusal.clone(), refusal, page("b", "")];
-        assert_eq!(watched(answers, seconds).await, (requests.to_vec(), listed));
+        assert_eq!(
+            watched(answers, Duration::from_secs(seconds)).await,
+            (requests.to_vec(), listed)
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_expired_page_starts_the_list_again() {
         let answers = vec![page("a", "next"), refused(410, None), page("b", "")];
-        assert_eq!(watched(answers, 5).await, (vec!["list", "continue", "list", "watch"], 1));
+        assert_eq!(
+            watched(answers, Duration::from_secs(5)).await,
+            (vec!["list", "continue", "list", "watch"], 1)
+        );
+    }
+
+    #[rstest]
+    #[case::at_once(1, 100, &["list", "watch", "list", "watch"])]
+    #[case::not_twice_in_a_row(2, 100, &["list", "watch", "list", "watch"])]
+    #[case::after_a_back_off(2, 2_000, &["list", "watch", "list", "watch", "list", "watch"])]
+    #[tokio::test(start_paused = true)]
+    async fn a_watch_that_has_expired_lists_again(
+        #[case] times: usize,
+        #[case] milliseconds: u64,
+        #[case] requests: &[&str],
+        #[values(false, true)] as_event: bool,
+    ) {
+        let status = refusal(410, "Expired", "too old resource version", json!({}));
+        let event = format!("{}\n", json!({ "type": "ERROR", "object": status }));
+        let expired = if as_event {
+            Scripted::Response(200, Vec::new(), event)
+        } else {
+            Scripted::with_status(410, &status)
+        };
+        let mut answers = vec![page("a", "")];
+        for _ in 0..times {
+            answers.extend([expired.clone(), page("a", "")]);
+        }
+
+        assert_eq!(watched(answers, Duration::from_millis(milliseconds)).await.0, requests);
     }
 }

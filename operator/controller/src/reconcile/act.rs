@@ -5,48 +5,36 @@
 
 use std::time::Duration;
 
-use belay_adapters::{
-    cluster::{ErrorClass, RequestError, WriteResult, WriteScope},
-    registry::support::clock::between,
-};
-use belay_api::{
-    AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback, limits::clip, target::EventReason,
-};
+use belay_adapters::cluster::{ErrorClass, RequestError, WriteResult, WriteScope};
+use belay_api::{limits::clip, target::EventReason};
 use belay_connect::error_chain;
 use belay_engine::{
     observed::RefusalCause,
     plan::{ApplyReason, Intent, PlannedEvent, Step},
-    workload::WorkloadObject,
 };
-use tokio::time::Instant;
 
 use super::{
     observe::Prefetched,
     outcome::ReconcileOutcome,
     refusal::refusal_cause,
-    steps::{ends_rollback_or_pause, object_name, pause_write, step_name},
+    retry::{FIXED_RETRY_DELAY, Retry},
+    steps::{
+        deleted_uid, ends_rollback_or_pause, object_name, pause_write, step_name, written_name,
+    },
 };
-use crate::{key::Key, memory::KeyState, operator::Operator, stores::Snapshot};
+use crate::{
+    conflicts::WrittenObject,
+    key::{Key, NamespacedName},
+    memory::KeyState,
+    operator::Operator,
+    stores::{Answer, Object, Snapshot},
+};
 
-/// Retry delay after a conflict, in case no watch event follows.
-const CONFLICT_RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The delay for [`Retry::Fixed`].
-const FIXED_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// How long an update waits if its namespace cannot be read. The namespace may be frozen, so the
 /// update must not start.
 const NAMESPACE_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// The length limit of the event about fields that Belay owns unexpectedly.
 const MAX_OWNERSHIP_MESSAGE: usize = 1_000;
-
-/// When a failed write is tried again.
-#[derive(Clone, Copy)]
-pub(super) enum Retry {
-    /// After a delay that doubles with each failure.
-    Backoff,
-    /// After a fixed delay. This is for steps that are not urgent and for writes without a
-    /// workload, whose failures do not increase the backoff.
-    Fixed,
-}
 
 impl Operator {
     /// Carries out a step. Before a step that cannot be undone, it asks the API server whether the
@@ -114,7 +102,8 @@ impl Operator {
         }
 
         self.remember_before_write(key, step);
-        let old_policy = self.policy_before_write(key, step);
+        let (kind, name) = written_name(step, scope);
+        let object = self.written_object(kind, NamespacedName::new(scope.namespace, name));
         let response = self.writer.act(scope, step).await;
 
         if pause_write(step).is_some() {
@@ -128,14 +117,16 @@ impl Operator {
 
         let response = match response {
             Ok(response) => response,
-            Err(error) => return self.handle_write_error(key, scope, step, &error).await,
+            Err(error) => return self.handle_write_error(key, scope, step, object, &error).await,
         };
 
         let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
         self.metrics.record_write(step_label, result);
         tracing::info!(object = object_name(step), "carried out the step");
-        self.memory.with(key, KeyState::reset_backoff);
-        self.handle_response(key, scope, step, response, old_policy.as_ref())
+        if response != WriteResult::Exists {
+            self.memory.with(key, KeyState::record_answered_write);
+        }
+        self.handle_response(key, scope, step, object, response)
     }
 
     async fn handle_write_error(
@@ -143,6 +134,7 @@ impl Operator {
         key: &Key,
         scope: WriteScope<'_>,
         step: &Step,
+        object: WrittenObject,
         error: &RequestError,
     ) -> ReconcileOutcome {
         // If a status that was restored from its backup annotation is invalid, mark that backup as
@@ -163,7 +155,7 @@ impl Operator {
             tracing::warn!(error = error_chain(error), "the API server refused a write");
             return ReconcileOutcome::Refused;
         }
-        self.retry_write(key, step_label, error, retry_policy(scope, step))
+        self.retry_write(key, step_label, object, error, retry_policy(scope, step))
     }
 
     /// Puts the response to a write into the stores, and queues the key again. After a successful
@@ -173,35 +165,34 @@ impl Operator {
         key: &Key,
         scope: WriteScope<'_>,
         step: &Step,
+        object: WrittenObject,
         response: WriteResult,
-        old_policy: Option<&AutomatedRollbackPolicy>,
     ) -> ReconcileOutcome {
+        let store = |object| self.stores.accept(Answer::Object(object));
         match response {
             WriteResult::Release(release) => {
                 self.report_release_write(key, &release);
-                self.stores.put(*release);
+                store(Object::Release(release));
             }
             WriteResult::Rollback(rollback) => {
                 self.report_rollback_write(key, &rollback);
-                self.stores.put(*rollback);
+                store(Object::Rollback(rollback));
             }
             WriteResult::Policy(policy) => {
-                if let Some(before) = old_policy {
-                    self.report_policy_write(key, before, &policy);
-                }
-                self.stores.put(*policy);
+                self.report_policy_write(key, &policy);
+                store(Object::Policy(policy));
             }
-            WriteResult::Target(target) => self.stores.put(*target),
-            WriteResult::AnalysisRun(run) => self.stores.put(*run),
+            WriteResult::Target(target) => store(Object::ReleaseTarget(target)),
+            WriteResult::AnalysisRun(run) => store(Object::AnalysisRun(run)),
             WriteResult::Job => self.memory.with(key, |state| state.refused_job = None),
             WriteResult::Applied { workload, unexpected_ownership } => {
                 self.handle_applied(key, scope, unexpected_ownership);
-                self.store_workload(key, &workload);
+                store(Object::Workload(workload));
             }
-            WriteResult::Annotated(workload) => self.store_workload(key, &workload),
-            WriteResult::Paused(object) => {
-                let why_ineffective = self.why_ineffective(step, &object);
-                self.stores.put(*object);
+            WriteResult::Annotated(workload) => store(Object::Workload(workload)),
+            WriteResult::Paused(scaled_object) => {
+                let why_ineffective = self.why_ineffective(step, &scaled_object);
+                store(Object::ScaledObject(scaled_object));
                 if let Some(message) = why_ineffective {
                     let cause = RefusalCause::Denied { message: message.to_owned() };
                     return self.handle_refusal(key, scope, step, cause);
@@ -220,21 +211,12 @@ impl Operator {
                 self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 return ReconcileOutcome::Written;
             }
-            WriteResult::Deleted => self.remove_from_stores(key, scope, step),
-            // This is reported as a failure to start the analysis.
-            WriteResult::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
-                let message = format!(
-                    "the AnalysisRun {} exists, but the operator's watch does not show it",
-                    object_name(step)
-                );
-                self.remember_refusal(key, scope, step, RefusalCause::Failed { message });
-                return ReconcileOutcome::Refused;
+            WriteResult::Deleted => {
+                if let Some((kind, uid)) = object.kind.zip(deleted_uid(step)) {
+                    self.stores.accept(Answer::Gone { kind, id: object.id, uid: uid.to_owned() });
+                }
             }
-            // The object exists, but the watch has not delivered it yet.
-            WriteResult::Exists => {
-                self.queue.enqueue_after(key, CONFLICT_RETRY_DELAY);
-                return ReconcileOutcome::Written;
-            }
+            WriteResult::Exists => return self.handle_existing(key, scope, step, object),
         }
 
         self.queue.enqueue(key);
@@ -260,11 +242,26 @@ impl Operator {
         }
     }
 
-    /// Stores a workload from a response, unless it has been deleted in the meantime.
-    fn store_workload(&self, key: &Key, workload: &WorkloadObject) {
-        if self.stores.partial_snapshot(key).workload.is_some() {
-            self.stores.put_workload_object(workload);
+    /// Handles the creation of an object that exists, although the watch has not delivered it yet.
+    fn handle_existing(
+        &self,
+        key: &Key,
+        scope: WriteScope<'_>,
+        step: &Step,
+        object: WrittenObject,
+    ) -> ReconcileOutcome {
+        let message =
+            format!("{} exists, but the operator's watch does not show it", object_name(step));
+        let wait = self.count_conflict(key, object, &message);
+
+        if matches!(step, Step::CreateAnalysisRun(_)) {
+            // This is reported as a failure to start the analysis.
+            let message = format!("the AnalysisRun {message}");
+            self.remember_refusal(key, scope, step, RefusalCause::Failed { message });
+            return ReconcileOutcome::Refused;
         }
+        self.queue.enqueue_after(key, wait);
+        ReconcileOutcome::Written
     }
 
     /// Handles a refused step. If the next plan cannot use the cause, the step is tried again
@@ -280,53 +277,6 @@ impl Operator {
             self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
         }
         ReconcileOutcome::Refused
-    }
-
-    /// Removes a deleted object from the stores.
-    fn remove_from_stores(&self, key: &Key, scope: WriteScope<'_>, step: &Step) {
-        let namespace = key.namespace();
-        match step {
-            Step::DeleteRelease { name, .. } => self.stores.remove::<Release>(namespace, name),
-            Step::DeleteRollback { name, .. } => self.stores.remove::<Rollback>(namespace, name),
-            Step::DeleteTarget { .. } => {
-                self.stores.remove::<ReleaseTarget>(namespace, scope.target);
-            }
-            _ => {}
-        }
-    }
-
-    /// Schedules the retry of a failed write by the class of its error.
-    pub(super) fn retry_write(
-        &self,
-        key: &Key,
-        step_label: &'static str,
-        error: &RequestError,
-        retry: Retry,
-    ) -> ReconcileOutcome {
-        self.metrics.record_write(step_label, error.category());
-
-        let wait = match error.class() {
-            ErrorClass::Conflict => CONFLICT_RETRY_DELAY,
-            ErrorClass::Throttled { until } => {
-                between(self.clock.now(), until).max(CONFLICT_RETRY_DELAY)
-            }
-            ErrorClass::Gone => {
-                // Nothing can be written to the namespace any more, so there is no retry.
-                tracing::debug!(error = error_chain(error), "the namespace is being deleted");
-                return ReconcileOutcome::Failed;
-            }
-            ErrorClass::Transient | ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
-                tracing::warn!(error = error_chain(error), "a write failed; will try again");
-                match retry {
-                    Retry::Backoff => {
-                        self.memory.with(key, |state| state.record_failed_write(Instant::now()))
-                    }
-                    Retry::Fixed => FIXED_RETRY_DELAY,
-                }
-            }
-        };
-        self.queue.enqueue_after(key, wait);
-        ReconcileOutcome::Failed
     }
 }
 

@@ -57,13 +57,19 @@ impl Operator {
                     unreported.rollbacks.entry(name.clone()).or_insert(rollback);
                 });
             }
+            Step::PolicyStatus { name, .. } => {
+                let Some(policy) = self.stores.policy(key.namespace(), name) else { return };
+                self.with_unreported(key, |unreported| {
+                    unreported.policies.entry(name.clone()).or_insert(policy);
+                });
+            }
             _ => {}
         }
     }
 
     /// Reports writes whose response was lost, once the watch shows their result.
     pub(super) fn report_unanswered(&self, key: &Key) {
-        let UnreportedWrites { releases, rollbacks } =
+        let UnreportedWrites { releases, rollbacks, policies } =
             self.with_unreported(key, |unreported| unreported.clone());
 
         for (name, before) in releases {
@@ -82,6 +88,16 @@ impl Operator {
                 Some(current) => self.report_rollback_write(key, &current),
                 None => {
                     self.with_unreported(key, |unreported| unreported.rollbacks.remove(&name));
+                }
+            }
+        }
+
+        for (name, before) in policies {
+            match self.stores.policy(key.namespace(), &name) {
+                Some(current) if current.status == before.status => {}
+                Some(current) => self.report_policy_write(key, &current),
+                None => {
+                    self.with_unreported(key, |unreported| unreported.policies.remove(&name));
                 }
             }
         }
@@ -145,27 +161,13 @@ impl Operator {
         });
     }
 
-    /// Returns the policy whose status the step is about to write. It is read before the write,
-    /// because afterwards the watch may already have replaced it in the store.
-    pub(super) fn policy_before_write(
-        &self,
-        key: &Key,
-        step: &Step,
-    ) -> Option<AutomatedRollbackPolicy> {
-        let Step::PolicyStatus { name, .. } = step else { return None };
-        let policies = self.stores.policies_of(key.target()?);
-        policies.into_iter().find(|policy| policy.metadata.name.as_ref() == Some(name))
-    }
+    pub(super) fn report_policy_write(&self, key: &Key, written: &AutomatedRollbackPolicy) {
+        let before =
+            self.with_unreported(key, |unreported| unreported.policies.remove(&written.name_any()));
+        let Some(before) = before else { return };
 
-    pub(super) fn report_policy_write(
-        &self,
-        key: &Key,
-        before: &AutomatedRollbackPolicy,
-        after: &AutomatedRollbackPolicy,
-    ) {
-        self.notify(key, &after.spec.target_name, |notified| {
-            notified.event_for_policy(before, after)
-        });
+        let target = &written.spec.target_name;
+        self.notify(key, target, |notified| notified.event_for_policy(&before, written));
     }
 
     /// Reports a target's new status. Returns the Kubernetes events to publish if the target has

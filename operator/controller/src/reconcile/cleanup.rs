@@ -38,19 +38,23 @@ impl Operator {
         snapshot: &Snapshot,
         prefetched: &Prefetched,
     ) -> Option<Step> {
+        // One that only waits for somebody's finalizer needs no further step.
+        let mut former_targets = snapshot
+            .former_targets
+            .iter()
+            .filter(|former| former.metadata.deletion_timestamp.is_none());
+
         // This is set only if a former ReleaseTarget names a workload that still exists. The
         // stores may lag, so leave alone the ReleaseTarget that the workload has now.
         if let Some(live) = &prefetched.live_workload {
             let current = if live.is_followed { live.target.as_ref() } else { None };
             let current = current.map(TargetName::as_str);
-            return snapshot
-                .former_targets
-                .iter()
+            return former_targets
                 .filter(|former| former.metadata.name.as_deref() != current)
                 .find_map(|former| self.unfollow_step(former, live));
         }
 
-        let dropped = snapshot.former_targets.iter().find(|former| self.is_of_dropped_kind(former));
+        let dropped = former_targets.find(|former| self.is_of_dropped_kind(former));
         if let Some(dropped) = dropped {
             return Some(Step::DeleteTarget {
                 uid: dropped.metadata.uid.clone().unwrap_or_default(),
@@ -113,7 +117,9 @@ impl Operator {
             }
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "could not read {id}; will try again");
-                self.queue.enqueue_after(&Key::Workload(id.clone()), RETRY_DELAY);
+                let key = Key::Workload(id.clone());
+                self.obey_retry_after(&key, &error);
+                self.queue.enqueue_after(&key, RETRY_DELAY);
                 None
             }
         }
@@ -130,6 +136,7 @@ impl Operator {
                     error = error_chain(&error),
                     "could not check whether {key} has a workload; will try again"
                 );
+                self.obey_retry_after(key, &error);
                 ReconcileOutcome::Failed
             }
         };

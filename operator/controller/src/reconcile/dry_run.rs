@@ -2,14 +2,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use belay_adapters::cluster::WriteScope;
-use belay_engine::{observed::DryRun, plan::Intent};
+use belay_adapters::cluster::{ErrorClass, RequestError, WriteResult, WriteScope};
+use belay_api::limits::{ITEM_MESSAGE, clip};
+use belay_connect::error_chain;
+use belay_engine::{
+    observed::{DryRun, RefusalCause},
+    plan::Intent,
+};
 
 use crate::{
     key::{Key, TargetId},
     lookups::Ticket,
     operator::Operator,
-    stores::Workload,
+    stores::{Kind, Workload},
 };
 
 impl Operator {
@@ -43,13 +48,18 @@ impl Operator {
             target: &target.name,
             workload: Some(&workload.facts),
         };
+        let key = Key::Target(target.clone());
         let answer = match self.refusal_of_forbidden_image(&intent) {
             Some(cause) => Err(cause),
-            None => self.writer.dry_run(scope, &intent).await,
+            None => match self.writer.dry_run(scope, &intent).await {
+                Ok(WriteResult::Refused(cause)) => Err(cause),
+                Ok(_) => Ok(()),
+                Err(error) => Err(self.handle_failed_dry_run(&key, workload, &error)),
+            },
         };
 
         let now = self.clock.now();
-        self.memory.if_present(&Key::Target(target), |state| {
+        self.memory.if_present(&key, |state| {
             // Another dry run may have replaced this one in the meantime.
             if !state.pending_dry_runs.is_pending(ticket) {
                 return;
@@ -60,6 +70,23 @@ impl Operator {
             }
         });
         self.stores.wake_peers(workload);
+    }
+
+    /// The plan decides when to try again. But an apply waits for its dry run, so the conflicts of
+    /// that dry run count like those of a write.
+    fn handle_failed_dry_run(
+        &self,
+        key: &Key,
+        workload: &Workload,
+        error: &RequestError,
+    ) -> RefusalCause {
+        self.obey_retry_after(key, error);
+        if error.class() == ErrorClass::Conflict {
+            let id = &workload.id;
+            let object = self.written_object(Some(Kind::Workload(id.kind)), id.sibling(&id.name));
+            self.count_conflict(key, object, &error_chain(error));
+        }
+        RefusalCause::Failed { message: clip(&error_chain(error), ITEM_MESSAGE) }
     }
 
     /// The accepted dry runs of a target and of the other members of its group.

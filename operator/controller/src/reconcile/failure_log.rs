@@ -16,7 +16,12 @@ use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use super::steps::TARGET_WRITE;
-use crate::{key::Key, lookups::Ticket, operator::Operator, stores::Snapshot};
+use crate::{
+    key::Key,
+    lookups::Ticket,
+    operator::Operator,
+    stores::{Answer, Object, Snapshot},
+};
 
 /// How long a verdict or an apply waits for the read and the write together.
 const MAX_WAIT: Duration = Duration::from_millis(1_800);
@@ -83,7 +88,7 @@ impl Operator {
         match self.writer.annotate_target(scope, &query.target_uid, key, Some(&value)).await {
             Ok(written) => {
                 self.metrics.record_write(TARGET_WRITE, "ok");
-                self.stores.put(*written);
+                self.stores.accept(Answer::Object(Object::ReleaseTarget(written)));
             }
             Err(error) => {
                 self.metrics.record_write(TARGET_WRITE, error.category());

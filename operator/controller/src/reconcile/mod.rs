@@ -21,6 +21,7 @@ mod planning;
 mod refresh;
 mod refusal;
 mod report;
+mod retry;
 mod scaler;
 mod schedule;
 mod source;
@@ -43,6 +44,10 @@ impl Operator {
     pub(crate) async fn reconcile(self: Arc<Self>, key: Key) {
         if !self.leadership.is_leader() {
             self.queue.enqueue_after(&key, LEASE_RETRY);
+            return;
+        }
+        if let Some(wait) = self.remaining_retry_after(&key) {
+            self.queue.enqueue_after(&key, wait);
             return;
         }
 
@@ -70,6 +75,9 @@ impl Operator {
             self.queue.enqueue(&next);
         }
 
+        if outcome == ReconcileOutcome::NotFollowed {
+            self.memory.if_present(&key, |state| state.conflicts = None);
+        }
         self.memory.prune(&key);
         self.metrics.record_reconcile(outcome.as_str(), started.elapsed());
     }
@@ -85,6 +93,7 @@ impl Operator {
             };
 
         span::record_subject(&snapshot, &plan, &self.settings.prefix);
+        self.report_unanswered_status(key, &snapshot);
         self.schedule(key, &snapshot, &prefetched, &plan);
 
         let step_outcome = match &plan.step {

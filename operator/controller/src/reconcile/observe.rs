@@ -107,8 +107,7 @@ impl Operator {
             None => {}
         }
         if is_warming_up {
-            // No Release may be deleted yet, because the list that is still running could put it
-            // back into the store.
+            // Deleting old Releases can wait, and so needs no read of the namespace now.
             prefetched.namespace.release_limit = warmup::limit_that_keeps_all_releases();
         }
 

@@ -6,10 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::{
-    cluster::{ErrorClass, RequestError},
-    registry::support::clock::between,
-};
+use belay_adapters::cluster::RequestError;
 use belay_api::{
     Release, Rollback,
     conditions::{AVAILABLE, find},
@@ -31,7 +28,7 @@ use super::{
 use crate::{
     key::{Key, WorkloadId},
     operator::Operator,
-    stores::{Snapshot, Workload},
+    stores::{Answer, Kind, Snapshot, Workload},
 };
 
 /// The delay after the facts could not be read again.
@@ -152,6 +149,22 @@ impl Operator {
         Ok(second)
     }
 
+    /// Asks the API server whether the workload still exists, because the stores may lag. If it
+    /// does not, or the read fails, returns the outcome with which the reconcile must end.
+    pub(super) async fn confirm_workload(
+        &self,
+        key: &Key,
+        cached: &Workload,
+    ) -> Result<(), ReconcileOutcome> {
+        // The future is boxed, so that the many reconciles without this read stay small.
+        match Box::pin(self.refresh_workload(cached)).await {
+            Ok(_) => Ok(()),
+            // The change of the stores has queued the key.
+            Err(RefreshError::Gone(_)) => Err(ReconcileOutcome::Nothing),
+            Err(error) => Err(self.postpone(key, &error)),
+        }
+    }
+
     /// Ends a reconcile whose facts could not be confirmed, and queues the key for another attempt.
     fn postpone(&self, key: &Key, error: &RefreshError) -> ReconcileOutcome {
         tracing::warn!(
@@ -159,13 +172,10 @@ impl Operator {
             "could not confirm the facts behind the next step; will try again"
         );
 
-        let mut wait = RETRY_DELAY;
-        if let RefreshError::Read(error) = error
-            && let ErrorClass::Throttled { until } = error.class()
-        {
-            wait = wait.max(between(self.clock.now(), until));
+        if let RefreshError::Read(error) = error {
+            self.obey_retry_after(key, error);
         }
-        self.queue.enqueue_after(key, wait);
+        self.queue.enqueue_after(key, RETRY_DELAY);
         ReconcileOutcome::Failed
     }
 
@@ -181,7 +191,7 @@ impl Operator {
 
         let mut freshness = self.refresh_pods(key, workload, observed).await?;
         if reads.includes_workload {
-            freshness = freshness.and(self.refresh_workload(key, workload).await?);
+            freshness = freshness.and(self.refresh_workload(workload).await?);
         }
         if let Some(release) = reads.release.and_then(|name| release_in(snapshot, name)) {
             freshness = freshness.and(self.refresh_release(key.namespace(), release).await?);
@@ -217,23 +227,28 @@ impl Operator {
         Ok(if is_unchanged { Freshness::Current } else { Freshness::Stale })
     }
 
-    async fn refresh_workload(
-        &self,
-        key: &Key,
-        cached: &Workload,
-    ) -> Result<Freshness, RefreshError> {
+    async fn refresh_workload(&self, cached: &Workload) -> Result<Freshness, RefreshError> {
         let id = &cached.id;
+        let uid = &cached.facts.uid;
         let live = self.reader.read_workload(id.kind, &id.namespace, &id.name).await?;
-        let live = live.ok_or_else(|| RefreshError::Gone(id.clone()))?;
-
-        if live.metadata.resource_version.as_ref() == Some(&cached.facts.resource_version) {
+        let metadata = live.as_ref().map(|live| &live.metadata);
+        let version = metadata.and_then(|live| live.resource_version.as_ref());
+        if version == Some(&cached.facts.resource_version) {
             return Ok(Freshness::Current);
         }
 
-        // The watch may have reported a deletion in the meantime.
-        let stored = self.stores.partial_snapshot(key).workload;
-        if stored.is_some_and(|stored| stored.facts.uid == cached.facts.uid) {
-            self.stores.put_workload_object(&live);
+        let is_same_object = metadata.is_some_and(|live| live.uid.as_ref() == Some(uid));
+        let is_deleting = metadata.is_some_and(|live| live.deletion_timestamp.is_some());
+        if !is_same_object {
+            let kind = Kind::Workload(id.kind);
+            self.stores.accept(Answer::Gone { kind, id: id.sibling(&id.name), uid: uid.clone() });
+        }
+        if let Some(live) = live {
+            self.stores.accept(Answer::object(live));
+        }
+
+        if !is_same_object || is_deleting {
+            return Err(RefreshError::Gone(id.clone()));
         }
         Ok(Freshness::Stale)
     }
@@ -250,14 +265,7 @@ impl Operator {
             return Ok(Freshness::Current);
         }
 
-        // The watch may have reported a deletion, or a new Release of this name, in the meantime.
-        let stored = self.stores.release(namespace, name);
-        if stored.is_some_and(|stored| stored.metadata.uid == cached.metadata.uid) {
-            match live {
-                Some(live) => self.stores.put(live),
-                None => self.stores.remove::<Release>(namespace, name),
-            }
-        }
+        self.stores.accept_list(Kind::Release, [&cached.metadata], live);
         Ok(Freshness::Stale)
     }
 
@@ -265,26 +273,16 @@ impl Operator {
         let Some(target) = &snapshot.target else { return Ok(Freshness::Current) };
         let live = self.reader.list_rollbacks(&target.namespace, &target.name).await?;
 
-        let mut freshness = Freshness::Current;
-
-        // Remove the Rollbacks that are gone.
-        for cached in &snapshot.rollbacks {
-            if live.iter().all(|rollback| rollback.metadata.name != cached.metadata.name) {
-                let name = cached.metadata.name.as_deref().unwrap_or_default();
-                self.stores.remove::<Rollback>(&target.namespace, name);
-                freshness = Freshness::Stale;
-            }
-        }
-
-        // Store those that are new or have changed.
-        for rollback in live {
+        let cached = snapshot.rollbacks.iter().map(|rollback| &rollback.metadata);
+        let is_cached = |rollback: &Rollback| {
             let version = &rollback.metadata.resource_version;
-            if snapshot.rollbacks.iter().all(|cached| cached.metadata.resource_version != *version)
-            {
-                self.stores.put(rollback);
-                freshness = Freshness::Stale;
-            }
+            cached.clone().any(|metadata| metadata.resource_version == *version)
+        };
+        if live.len() == cached.len() && live.iter().all(is_cached) {
+            return Ok(Freshness::Current);
         }
-        Ok(freshness)
+
+        self.stores.accept_list(Kind::Rollback, cached, live);
+        Ok(Freshness::Stale)
     }
 }

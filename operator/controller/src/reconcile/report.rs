@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use belay_adapters::cluster::{WriteScope, workload_reference};
+use belay_adapters::cluster::{ErrorClass, WriteScope, workload_reference};
 use belay_api::{
-    ReleaseTarget,
     conditions::find,
     target::{EventReason, TargetStatus},
 };
@@ -17,13 +16,15 @@ use kube::Resource;
 use tokio::time::Instant;
 
 use super::{
-    act::{Retry, write_scope},
-    observe::Observation,
-    outcome::ReconcileOutcome,
-    stalls::stall_events,
-    steps::TARGET_WRITE,
+    act::write_scope, observe::Observation, outcome::ReconcileOutcome, retry::Retry,
+    stalls::stall_events, steps::TARGET_WRITE,
 };
-use crate::{key::Key, operator::Operator, stores::Snapshot};
+use crate::{
+    key::{Key, NamespacedName},
+    memory::StatusWrite,
+    operator::Operator,
+    stores::{Answer, Kind, Object, Snapshot},
+};
 
 /// How long a status write waits for the source's first answer. When the operator starts, every
 /// source is briefly unknown, and reporting that would cost two writes for each target.
@@ -48,7 +49,6 @@ impl Operator {
 
         let scope = write_scope(key, snapshot);
         self.report_pod_polling(key, scope.workload);
-        let release_target = snapshot.release_target.as_deref();
         let stored = snapshot.stored_status();
         let may_delay_status = self.may_delay_status(key, observation);
 
@@ -64,9 +64,7 @@ impl Operator {
             (None, Some(new))
                 if may_delay_status && stored.is_some_and(|old| !is_urgent(old, new)) => {}
             (None, Some(status)) => {
-                return self
-                    .write_status(key, scope, release_target, status, plan.events, &plan.messages)
-                    .await;
+                return self.write_status(key, snapshot, status, plan.events, plan.messages).await;
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
             // A lookup ends with another reconcile, so the event waits for that one.
@@ -131,13 +129,13 @@ impl Operator {
     async fn write_status(
         &self,
         key: &Key,
-        scope: WriteScope<'_>,
-        release_target: Option<&ReleaseTarget>,
+        snapshot: &Snapshot,
         status: &TargetStatus,
-        mut events: Vec<PlannedEvent>,
-        messages: &StatusMessages,
+        events: Vec<PlannedEvent>,
+        messages: StatusMessages,
     ) -> ReconcileOutcome {
-        let old = release_target.and_then(|release_target| release_target.status.as_ref());
+        let scope = write_scope(key, snapshot);
+        let old = snapshot.stored_status();
         let owner = old.and_then(|old| old.workload.as_ref());
         let workload_uid = scope.workload.map(|workload| &workload.uid);
         // A workload that was deleted and created again must become the ReleaseTarget's owner. The
@@ -167,24 +165,81 @@ impl Operator {
             return ReconcileOutcome::Nothing;
         }
 
+        let release_target = snapshot.release_target.as_deref();
+        // The garbage collector would delete a ReleaseTarget of a workload that is gone, and so
+        // cause the next attempt, for as long as the workload's watch lags.
+        if release_target.is_none()
+            && let Some(workload) = &snapshot.workload
+            && let Err(outcome) = self.confirm_workload(key, workload).await
+        {
+            return outcome;
+        }
+
+        let id = NamespacedName::new(scope.namespace, scope.target);
+        let object = self.written_object(Some(Kind::ReleaseTarget), id);
+        let write = StatusWrite { before: old.cloned(), sent: status.clone(), messages, events };
         match self.writer.write_target(scope, release_target, status).await {
             Ok(written) => {
                 self.metrics.record_write(TARGET_WRITE, "ok");
                 let was_altered = written.status.as_ref() != Some(status);
                 self.memory.with(key, |state| {
-                    state.reset_backoff();
+                    state.record_answered_write();
+                    // This write's precondition shows that no earlier one was stored.
+                    state.unanswered_status = None;
                     state.altered_status =
                         if was_altered { Some(Box::new(status.clone())) } else { None };
                 });
 
-                self.stores.put(*written);
-                let stalls = self.report_target_write(key, scope.target, old, status, messages);
-                events.extend(stalls);
-                self.record_events(key, scope.workload, events);
+                self.stores.accept(Answer::Object(Object::ReleaseTarget(written)));
+                self.announce_status(key, scope, write);
                 ReconcileOutcome::Reported
             }
-            Err(error) => self.retry_write(key, TARGET_WRITE, &error, Retry::Backoff),
+            Err(error) => {
+                // A 504 may come with `Retry-After`, and an answer that cannot be read is lost too.
+                let may_be_stored = matches!(
+                    error.class(),
+                    ErrorClass::Transient | ErrorClass::Throttled { .. } | ErrorClass::Bug
+                );
+                if may_be_stored {
+                    self.memory.with(key, |state| state.unanswered_status = Some(Box::new(write)));
+                }
+                self.retry_write(key, TARGET_WRITE, object, &error, Retry::Backoff)
+            }
         }
+    }
+
+    /// Announces a status whose answer was lost, once the watch shows that it was stored. This uses
+    /// the plan's own snapshot, so that no later status can be announced before it.
+    pub(super) fn report_unanswered_status(&self, key: &Key, snapshot: &Snapshot) {
+        let stored = snapshot.stored_status();
+        let write = self.memory.if_present(key, |state| {
+            state.unanswered_status.take_if(|write| write.before.as_ref() != stored)
+        });
+        let Some((mut write, stored)) = write.flatten().zip(stored) else { return };
+        if stored.instance != write.sent.instance {
+            // Another installation of Belay has written this status, and announces it.
+            return;
+        }
+
+        if *stored != write.sent {
+            // An earlier attempt was stored, or the API server has altered the status.
+            write.sent = stored.clone();
+            write.messages = StatusMessages::default();
+        }
+        self.announce_status(key, write_scope(key, snapshot), *write);
+    }
+
+    /// Sends the notifications and the events for a status that was stored.
+    fn announce_status(&self, key: &Key, scope: WriteScope<'_>, write: StatusWrite) {
+        let StatusWrite { before, sent, messages, mut events } = write;
+        events.extend(self.report_target_write(
+            key,
+            scope.target,
+            before.as_ref(),
+            &sent,
+            &messages,
+        ));
+        self.record_events(key, scope.workload, events);
     }
 
     /// Sends the events that the last reconcile has not sent.

@@ -66,7 +66,7 @@ impl Operator {
         let mut interval = Duration::ZERO;
         loop {
             let started = Instant::now();
-            let (result, min_delay) = self.read_scaler(key.namespace(), name).await;
+            let (result, min_delay) = self.read_scaler(key, name).await;
 
             let has_changed = known.as_ref().is_none_or(|known| known.get() != result.get());
             let has_timed_out = first_started.elapsed() >= poll_timeout(&result);
@@ -88,12 +88,13 @@ impl Operator {
     }
 
     /// Reads the ScaledObject once. Also returns the minimum delay before the next read.
-    async fn read_scaler(&self, namespace: &str, name: &str) -> (Fact<Scaler>, Duration) {
-        let read = self.scaler_reader.read(namespace, name).await;
+    async fn read_scaler(&self, key: &Key, name: &str) -> (Fact<Scaler>, Duration) {
+        let read = self.scaler_reader.read(key.namespace(), name).await;
         let now = self.clock.now();
         match read {
             Ok(scaler) => (Fact::known(scaler, now), Duration::ZERO),
             Err(error) => {
+                self.obey_retry_after(key, &error);
                 let delay = match error.class() {
                     ErrorClass::Throttled { until } => between(now, until).max(MAX_INTERVAL),
                     _ => MAX_INTERVAL,

@@ -1,6 +1,9 @@
 //! What a plan's step writes, for the log, the metrics and the handling of its result.
 
-use belay_engine::plan::{PauseIntent, Precondition, Step};
+use belay_adapters::cluster::WriteScope;
+use belay_engine::plan::{PauseIntent, Precondition, RecordKind, Step};
+
+use crate::stores::Kind;
 
 /// The label in metrics of a write to a ReleaseTarget.
 pub(super) const TARGET_WRITE: &str = "target";
@@ -32,6 +35,56 @@ pub(super) fn pause_write(step: &Step) -> Option<PauseWrite<'_>> {
         | Step::RemovePause { scaled_object, precondition, .. } => {
             Some(PauseWrite { scaled_object, precondition, ends_pause: true })
         }
+        _ => None,
+    }
+}
+
+/// The kind and the name of the object that a step writes. The kind is `None` for a Job or a pod,
+/// which the stores do not hold.
+pub(super) fn written_name<'a>(step: &'a Step, scope: WriteScope<'a>) -> (Option<Kind>, &'a str) {
+    let kind = match step {
+        Step::CreateRelease(_)
+        | Step::ReleaseStatus { .. }
+        | Step::BlockRelease { .. }
+        | Step::MarkActive { .. }
+        | Step::RecordMigration { .. }
+        | Step::DeleteRelease { .. } => Some(Kind::Release),
+        Step::CreateRollback(_) | Step::RollbackStatus { .. } | Step::DeleteRollback { .. } => {
+            Some(Kind::Rollback)
+        }
+        Step::SaveStatus { kind, .. } | Step::Annotate { kind, .. } => match kind {
+            RecordKind::Release => Some(Kind::Release),
+            RecordKind::Rollback => Some(Kind::Rollback),
+        },
+        Step::PolicyStatus { .. } => Some(Kind::Policy),
+        Step::CreateAnalysisRun(_) => Some(Kind::AnalysisRun),
+        Step::ClaimPause(_) | Step::DropPause { .. } | Step::RemovePause { .. } => {
+            Some(Kind::ScaledObject)
+        }
+        Step::AnnotateWorkload { kind, .. } => kind.parse().ok().map(Kind::Workload),
+        Step::WriteJob(_) | Step::DeletePod { .. } => None,
+
+        // These steps take the name from their scope.
+        Step::Apply(_) => {
+            let Some(workload) = scope.workload else { return (None, scope.target) };
+            return (workload.kind.parse().ok().map(Kind::Workload), &workload.name);
+        }
+        Step::RecordSightings { .. }
+        | Step::DeleteFailureLog { .. }
+        | Step::DeleteTarget { .. } => {
+            return (Some(Kind::ReleaseTarget), scope.target);
+        }
+    };
+    (kind, object_name(step))
+}
+
+/// The uid of the stored object that a step deletes.
+pub(super) fn deleted_uid(step: &Step) -> Option<&str> {
+    match step {
+        Step::DeleteRelease { precondition, .. } | Step::DeleteRollback { precondition, .. } => {
+            Some(&precondition.uid)
+        }
+        Step::DeleteTarget { uid } => Some(uid),
         _ => None,
     }
 }

@@ -10,34 +10,23 @@ use std::{
     time::Duration,
 };
 
+use belay_adapters::cluster::RequestError;
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{Fact, ReleaseLimit, SourceAnswer},
     selection::has_update,
 };
-use kube::{Api, api::ListParams};
 
 use super::source::SourceRequest;
 use crate::{
     key::{Key, TargetId},
     operator::Operator,
     queue::Priority,
-    stores::WatchedRelease,
+    stores::{Kind, WatchedRelease},
 };
 
-/// The timeout for listing the Releases of one target.
-const LIST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The delay after that list has failed.
+/// The delay after the Releases of a target could not be listed.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-
-/// Why the Releases of a target could not be listed. The message includes the cause.
-#[derive(Debug, thiserror::Error)]
-enum ListError {
-    #[error(transparent)]
-    Timeout(#[from] tokio::time::error::Elapsed),
-    #[error("{}", error_chain(.0))]
-    Request(#[from] kube::Error),
-}
 
 impl Operator {
     /// Lists the Releases of a target that cannot wait, and of its group. Returns whether the key
@@ -63,9 +52,10 @@ impl Operator {
             Ok(_) => true,
             Err(error) => {
                 tracing::warn!(
-                    error = error.to_string(),
+                    error = error_chain(&error),
                     "could not list the Releases of {key}; will try again"
                 );
+                self.obey_retry_after(key, &error);
                 self.queue.enqueue_after(key, RETRY_DELAY);
                 false
             }
@@ -108,14 +98,13 @@ impl Operator {
         }
     }
 
-    async fn list_releases(&self, target: &TargetId) -> Result<(), ListError> {
-        let api: Api<WatchedRelease> = Api::namespaced(self.client.clone(), &target.namespace);
-        // Without a page size the API server answers from its cache, and still consistently.
-        let by_target = ListParams::default().fields(&format!("config.targetName={}", target.name));
-
+    async fn list_releases(&self, target: &TargetId) -> Result<(), RequestError> {
         let known = self.stores.releases_of(target);
-        let list = tokio::time::timeout(LIST_TIMEOUT, api.list(&by_target)).await??;
-        self.stores.replace_releases(&known, list.items);
+        let listed: Vec<WatchedRelease> =
+            self.reader.list_releases(&target.namespace, &target.name).await?;
+
+        let known = known.iter().map(|release| &release.metadata);
+        self.stores.accept_list(Kind::Release, known, listed);
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_engine::observed::ClaimFacts;
 use tokio::time::Instant;
 
-use super::{CachedKind, Stores, multimap::MultiMap, version::replaces};
+use super::{Revision, Stores, multimap::MultiMap};
 use crate::key::{NamespacedName, TargetId};
 
 /// Who must renew or end a claim.
@@ -39,8 +39,7 @@ pub(super) struct ClaimChange {
 
 /// What is kept of every ScaledObject.
 struct KnownObject {
-    uid: Option<String>,
-    version: Option<String>,
+    revision: Revision,
     fingerprint: u64,
     /// When the fingerprint last changed.
     changed_at: Instant,
@@ -54,7 +53,7 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// Stores a ScaledObject, unless this version or a newer one is known.
+    /// Stores a ScaledObject, unless the store already has the same.
     pub(super) fn put(
         &mut self,
         id: NamespacedName,
@@ -63,25 +62,18 @@ impl Claims {
     ) -> ClaimChange {
         let metadata = &object.metadata;
         let before = self.objects.get(&id);
-        let is_same_object = before.is_some_and(|before| before.uid == metadata.uid);
-        let known_version = before.and_then(|before| before.version.as_deref());
-        if is_same_object && !replaces(known_version, metadata.resource_version.as_deref()) {
+        let revision = Revision::of(metadata);
+        let fingerprint = fingerprint(object, keys);
+        let affects_rollout = before.is_none_or(|before| before.fingerprint != fingerprint);
+        if !affects_rollout && before.is_some_and(|before| before.revision == revision) {
             return ClaimChange::default();
         }
 
-        let fingerprint = fingerprint(object, keys);
-        let affects_rollout = before.is_none_or(|before| before.fingerprint != fingerprint);
         let changed_at = match before {
             Some(before) if !affects_rollout => before.changed_at,
             _ => Instant::now(),
         };
-        let known = KnownObject {
-            uid: metadata.uid.clone(),
-            version: metadata.resource_version.clone(),
-            fingerprint,
-            changed_at,
-        };
-        self.objects.insert(id.clone(), known);
+        self.objects.insert(id.clone(), KnownObject { revision, fingerprint, changed_at });
 
         let mut owners: Vec<ClaimOwner> = self.remove_claim(&id).into_iter().collect();
         if let Some(claim) = keys.claim(metadata) {
@@ -129,6 +121,10 @@ impl Claims {
         self.objects.get(id).map(|object| object.changed_at)
     }
 
+    pub(super) fn revision(&self, id: &NamespacedName) -> Option<Revision> {
+        self.objects.get(id).map(|object| object.revision.clone())
+    }
+
     pub(super) fn names(&self) -> Vec<NamespacedName> {
         self.objects.keys().cloned().collect()
     }
@@ -158,27 +154,17 @@ fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
     hasher.finish()
 }
 
-impl CachedKind for ScaledObject {
-    const EFFECT_IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
-
-    fn put(self, stores: &Stores) {
-        let id = NamespacedName::from_metadata(&self.metadata);
-        let mut contents = stores.contents();
-        let change = contents.claims.put(id.clone(), &self, &stores.pause_keys);
-        let keys = contents.keys_of_scaled_object(&id, &change);
-        drop(contents);
-        stores.enqueue_all(&keys);
-    }
-
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        let mut contents = stores.contents();
-        let change = contents.claims.remove(id);
+impl Stores {
+    /// Stores a ScaledObject, or removes it if it is `None`.
+    pub(super) fn put_scaled_object(&self, id: &NamespacedName, object: Option<&ScaledObject>) {
+        let mut contents = self.contents();
+        let change = match object {
+            Some(object) => contents.claims.put(id.clone(), object, &self.pause_keys),
+            None => contents.claims.remove(id),
+        };
         let keys = contents.keys_of_scaled_object(id, &change);
         drop(contents);
-        stores.enqueue_all(&keys);
-    }
 
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.contents().claims.names()
+        self.enqueue_all(&keys);
     }
 }

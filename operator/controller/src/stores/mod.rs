@@ -2,13 +2,15 @@
 //!
 //! Only what a reconcile needs is kept. A followed workload is reduced to its facts, and all other
 //! workloads are dropped as they arrive. Each change puts the keys that it affects into the work
-//! queue.
+//! queue. `arrivals` decides what enters the stores.
 
+mod arrivals;
 mod claims;
 mod groups;
 mod keys;
 mod multimap;
 mod nodes;
+mod objects;
 mod packed;
 mod priority;
 mod records;
@@ -21,7 +23,7 @@ mod watched_workload;
 mod workloads;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
@@ -29,22 +31,21 @@ use std::{
 use belay_adapters::cluster::PauseKeys;
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
-    analysis::AnalysisRunFacts,
-    observed::ClaimFacts,
-    placement::SchedulingNode,
-    workload::{WorkloadKind, WorkloadObject},
+    analysis::AnalysisRunFacts, observed::ClaimFacts, placement::SchedulingNode,
+    workload::WorkloadKind,
 };
 use tokio::time::Instant;
 
-use self::{
-    claims::Claims,
-    records::{Record as _, Records},
-    workloads::Workloads,
-};
 pub(crate) use self::{
-    snapshot::Snapshot, watched_release::WatchedRelease, watched_workload::WatchedWorkload,
+    arrivals::{Answer, Watched},
+    objects::{CachedKind, Kind, Object},
+    snapshot::Snapshot,
+    version::Revision,
+    watched_release::WatchedRelease,
+    watched_workload::WatchedWorkload,
     workloads::Workload,
 };
+use self::{claims::Claims, records::Records, workloads::Workloads};
 use crate::{
     key::{Key, NamespacedName, TargetId, WorkloadId},
     queue::Priority,
@@ -53,30 +54,11 @@ use crate::{
 /// Queues a key that a change affects, after a delay.
 pub(crate) type EnqueueFn = Box<dyn Fn(&Key, Duration) + Send + Sync>;
 
-/// A kind that is watched, and how its events reach the stores.
-pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Sized {
-    /// For a kind that the operator can run without, this says in the log what happens if it cannot
-    /// be listed. It is `None` for a kind that the operator must wait for.
-    const EFFECT_IF_MISSING: Option<&str> = None;
-    /// The page size of a list. The default is small, because each page is held in memory as a
-    /// whole, although the stores keep little of it.
-    const PAGE_SIZE: u32 = 25;
-    /// Whether reconciles may start before the first list of this kind has ended.
-    const ALLOWS_EARLY_START: bool = false;
-
-    /// Stores an object from the watch or from the response to a write, unless a newer one is
-    /// known.
-    fn put(self, stores: &Stores);
-    fn remove(stores: &Stores, id: &NamespacedName);
-    /// All stored objects of this kind.
-    fn names(stores: &Stores) -> Vec<NamespacedName>;
-    /// Called when a list has ended.
-    fn on_list_end(_stores: &Stores) {}
-}
-
 pub(crate) struct Stores {
     prefix: AnnotationPrefix,
     pause_keys: PauseKeys,
+    /// It is locked before `contents`.
+    progress: Mutex<HashMap<Kind, arrivals::Progress>>,
     contents: Mutex<Contents>,
     enqueue: EnqueueFn,
     /// The keys to queue when the first list of Releases ends. `None` afterwards.
@@ -106,6 +88,7 @@ impl Stores {
         Self {
             prefix,
             pause_keys,
+            progress: Mutex::default(),
             contents: Mutex::default(),
             enqueue,
             waiting_for_releases,
@@ -130,7 +113,7 @@ impl Stores {
     }
 
     /// Queues the keys that a change to one of a target's objects affects. Does nothing for `None`.
-    pub(crate) fn on_target_change(&self, target: Option<TargetId>) {
+    fn on_target_change(&self, target: Option<TargetId>) {
         let Some(target) = target else { return };
         let mut contents = self.contents();
         contents.forget_target(&target);
@@ -144,12 +127,6 @@ impl Stores {
         if let Some(wake_waiting) = self.wake_waiting.get() {
             wake_waiting();
         }
-    }
-
-    /// Stores a workload from the watch or from the response to an apply.
-    pub(crate) fn put_workload_object(&self, object: &WorkloadObject) {
-        let id = WorkloadId::new(object.kind, NamespacedName::from_metadata(&object.metadata));
-        self.put_workload(&id, Workload::if_followed(object, &self.prefix));
     }
 
     fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
@@ -281,22 +258,20 @@ impl Stores {
         contents.claims.all().map(|(owner, _)| contents.key_of_claim(&owner)).collect()
     }
 
-    /// Stores the response to a write, unless the watch has shown a newer version.
-    pub(crate) fn put<K: CachedKind>(&self, object: K) {
-        object.put(self);
-    }
-
-    /// Removes an object that the operator has deleted.
-    pub(crate) fn remove<K: CachedKind>(&self, namespace: &str, name: &str) {
-        K::remove(self, &NamespacedName::new(namespace, name));
-    }
-
     pub(crate) fn release(&self, namespace: &str, name: &str) -> Option<Arc<Release>> {
         self.contents().releases.get(&NamespacedName::new(namespace, name))
     }
 
     pub(crate) fn rollback(&self, namespace: &str, name: &str) -> Option<Arc<Rollback>> {
         self.contents().rollbacks.get(&NamespacedName::new(namespace, name))
+    }
+
+    pub(crate) fn policy(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Option<Arc<AutomatedRollbackPolicy>> {
+        self.contents().policies.get(&NamespacedName::new(namespace, name))
     }
 
     pub(crate) fn workload_count(&self) -> usize {
@@ -312,39 +287,8 @@ impl Stores {
     }
 }
 
-/// Implements [`CachedKind`] for a kind that is kept in the field `$records` of [`Contents`].
-macro_rules! impl_cached_kind {
-    ($kind:ty, $records:ident, page_size: $page_size:literal $(, $if_missing:literal)?) => {
-        impl CachedKind for $kind {
-            $(const EFFECT_IF_MISSING: Option<&str> = Some($if_missing);)?
-            const PAGE_SIZE: u32 = $page_size;
-
-            fn put(mut self, stores: &Stores) {
-                // No decision needs `managedFields`, and they are as large as the rest of the
-                // object.
-                self.metadata.managed_fields = None;
-                self.shrink(&stores.prefix);
-                let target = stores.contents().$records.put(self);
-                stores.on_target_change(target);
-            }
-
-            fn remove(stores: &Stores, id: &NamespacedName) {
-                let target = stores.contents().$records.remove(id);
-                stores.on_target_change(target);
-            }
-
-            fn names(stores: &Stores) -> Vec<NamespacedName> {
-                stores.contents().$records.names()
-            }
-        }
-    };
-}
-
-impl_cached_kind!(Rollback, rollbacks, page_size: 250);
-// Each may come with the lines of a log, which the stores do not keep.
-impl_cached_kind!(ReleaseTarget, release_targets, page_size: 25);
-impl_cached_kind!(AutomatedRollbackPolicy, policies, page_size: 250, "no policy acts");
-
+#[cfg(test)]
+mod order_tests;
 #[cfg(test)]
 mod pause_tests;
 #[cfg(test)]

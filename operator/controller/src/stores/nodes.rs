@@ -2,13 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::{
-    placement::{NodePlatform, Placement},
-    slim::Node,
-};
+use belay_engine::placement::{NodePlatform, Placement};
 
-use super::{CachedKind, Stores};
-use crate::key::NamespacedName;
+use super::Stores;
 
 impl Stores {
     /// The platforms of the nodes that pods with this placement can run on.
@@ -19,21 +15,5 @@ impl Stores {
             .filter(|node| placement.allows(node))
             .filter_map(|node| node.platform.clone())
             .collect()
-    }
-}
-
-impl CachedKind for Node {
-    fn put(self, stores: &Stores) {
-        let name = self.metadata.name.clone().unwrap_or_default();
-        stores.contents().nodes.insert(name, self.into());
-    }
-
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        stores.contents().nodes.remove(&*id.name);
-    }
-
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        // A node has no namespace.
-        stores.contents().nodes.keys().map(|name| NamespacedName::new("", name)).collect()
     }
 }

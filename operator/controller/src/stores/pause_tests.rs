@@ -5,7 +5,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{
-    tests::{Deployment, TestStores, id, test_stores},
+    tests::{DEPLOYMENT, Deployment, Put as _, TestStores, id, test_stores},
     *,
 };
 
@@ -125,9 +125,9 @@ fn an_unclaimed_scaled_object_queues_its_target_only_for_relevant_changes() {
     changed.put(&test.stores);
     assert_eq!(test.enqueued(), ["target shop/web"], "its spec is another");
 
-    ScaledObject::remove(&test.stores, &id("web-scaler"));
+    test.stores.remove(Kind::ScaledObject, &id("web-scaler"));
     assert_eq!(test.enqueued(), ["target shop/web"], "it goes");
-    ScaledObject::remove(&test.stores, &id("web-scaler"));
+    test.stores.remove(Kind::ScaledObject, &id("web-scaler"));
     assert_eq!(test.enqueued(), [""; 0]);
 }
 
@@ -146,7 +146,7 @@ fn a_claim_outlives_its_target_under_a_key_of_its_own() {
     assert_eq!(test.unfollowed_claims("shop-web"), ["web-scaler"]);
     assert_eq!(test.stores.keys_with_claims(), [Key::Target(id("shop-web"))].into());
 
-    Deployment::remove(&test.stores, &id("web"));
+    test.stores.remove(DEPLOYMENT, &id("web"));
     claimed("web-scaler", 2, "shop-web").put(&test.stores);
     assert_eq!(
         test.enqueued(),
@@ -186,7 +186,7 @@ fn the_older_of_two_workloads_owns_a_shared_scaled_object() {
     let owner_for = |name: &str| test.snapshot_of(name).scaled_object_owner;
     assert_eq!((owner_for("new"), owner_for("old")), (Some("Deployment/old".to_owned()), None));
 
-    Deployment::remove(&test.stores, &id("old"));
+    test.stores.remove(DEPLOYMENT, &id("old"));
     assert_eq!(test.enqueued(), ["target shop/new", "target shop/old", "Deployment shop/old"]);
     assert_eq!(owner_for("new"), None);
 }

@@ -7,11 +7,11 @@ use belay_api::{
 };
 use belay_engine::{failure_log::LogRecord, plan::drop_saved_status};
 
-use super::{multimap::MultiMap, version::is_outdated};
+use super::multimap::MultiMap;
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
 /// An object that belongs to a target.
-pub(super) trait Record: kube::Resource {
+pub(super) trait Record: kube::Resource + PartialEq {
     fn target(&self) -> &str;
 
     /// Drops what the cache does not need.
@@ -77,11 +77,17 @@ impl<T> Default for Records<T> {
 }
 
 impl<T: Record> Records<T> {
-    /// Stores an object and returns its target, unless the store already has this version or a
-    /// newer one.
-    pub(super) fn put(&mut self, object: T) -> Option<TargetId> {
-        let id = NamespacedName::from_metadata(object.meta());
-        if self.all.get(&id).is_some_and(|old| is_outdated(object.meta(), old.meta())) {
+    /// Stores an object and returns its target, unless the store already has the same.
+    pub(super) fn put(
+        &mut self,
+        id: NamespacedName,
+        mut object: T,
+        prefix: &AnnotationPrefix,
+    ) -> Option<TargetId> {
+        // No decision needs `managedFields`, and they are as large as the rest of the object.
+        object.meta_mut().managed_fields = None;
+        object.shrink(prefix);
+        if self.all.get(&id).is_some_and(|old| **old == object) {
             return None;
         }
 

@@ -18,10 +18,9 @@ use belay_engine::{
 };
 
 use super::{
-    CachedKind, Contents, Stores,
+    Contents, Stores,
     multimap::MultiMap,
     packed::{Packed, Packer},
-    version::is_outdated,
 };
 use crate::key::{Key, NamespacedName, TargetId};
 
@@ -139,6 +138,11 @@ impl Releases {
     pub(super) fn for_peers(&self, id: &TargetId, wanted: Option<&str>) -> Vec<Arc<Release>> {
         let names: BTreeSet<_> = self.for_peers.get(id).map(|name| &**name).chain(wanted).collect();
         names.into_iter().filter_map(|name| self.get(&id.sibling(name))).collect()
+    }
+
+    pub(super) fn names(&self) -> Vec<NamespacedName> {
+        let targets = self.by_target.iter();
+        targets.flat_map(|(id, releases)| releases.keys().map(|name| id.sibling(name))).collect()
     }
 
     pub(super) fn count(&self, id: &TargetId) -> usize {
@@ -301,63 +305,59 @@ impl Contents {
 }
 
 impl Stores {
-    /// Stores a Release and returns its target, unless the store already has this version or a
-    /// newer one.
-    pub(super) fn put_release(&self, mut release: Release) -> Option<TargetId> {
-        let id = NamespacedName::from_metadata(&release.metadata);
-        let target = target_id(&id);
-        let mut contents = self.contents();
-        let old = contents.releases.get(&id);
-        if let Some(old) = &old {
-            if is_outdated(&release.metadata, &old.metadata) {
-                return None;
-            }
-            contents.releases.remove(&target, &id.name, old, &self.prefix);
-        }
-
+    /// Stores a Release, unless the store already has the same.
+    pub(super) fn put_release(&self, id: NamespacedName, mut release: Release) {
         release.metadata.managed_fields = None;
         // An annotation holds a copy of the status. The store need not keep one that is up to date.
         drop_saved_status(&mut release.metadata, &release.status, &self.prefix);
         let new = Arc::new(release);
+
+        let target = target_id(&id);
+        let mut contents = self.contents();
+        let old = contents.releases.get(&id);
+        if let Some(old) = &old {
+            if *old == new {
+                return;
+            }
+            contents.releases.remove(&target, &id.name, old, &self.prefix);
+        }
         contents.releases.insert(&target, id.name, &new, &self.prefix);
         contents.forget_target(&target);
-        let Some(old) = old else { return Some(target) };
-
-        let neighbours = contents.neighbours_to_queue(&target, &old, &new, &self.prefix);
+        let neighbours =
+            old.as_ref().map(|old| contents.neighbours_to_queue(&target, old, &new, &self.prefix));
         drop(contents);
-        self.enqueue_all(&neighbours);
 
+        self.enqueue_all(&neighbours.unwrap_or_default());
+        // During the first list, the target is queued once at its end, and not for each Release.
+        if !self.requeue_when_listed(&Key::Target(target.clone())) {
+            self.on_target_change(Some(target));
+        }
+
+        let Some(old) = old else { return };
         let has_ended_rollout = is_rolling(&old) && !is_rolling(&new);
         let has_become_healthy = is_healthy(&new) && !is_healthy(&old);
         if has_ended_rollout || has_become_healthy {
             // Other targets may have waited for this rollout.
             self.wake_waiting();
         }
-        Some(target)
-    }
-}
-
-impl CachedKind for Release {
-    fn put(self, stores: &Stores) {
-        stores.on_target_change(stores.put_release(self));
     }
 
-    fn remove(stores: &Stores, id: &NamespacedName) {
+    pub(super) fn remove_release(&self, id: &NamespacedName) {
         let target = target_id(id);
-        let mut contents = stores.contents();
+        let mut contents = self.contents();
         let Some(old) = contents.releases.get(id) else { return };
-        contents.releases.remove(&target, &id.name, &old, &stores.prefix);
+        contents.releases.remove(&target, &id.name, &old, &self.prefix);
         drop(contents);
 
-        stores.on_target_change(Some(target));
+        self.on_target_change(Some(target));
         if is_rolling(&old) {
-            stores.wake_waiting();
+            self.wake_waiting();
         }
     }
 
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        let contents = stores.contents();
-        let targets = contents.releases.by_target.iter();
-        targets.flat_map(|(id, releases)| releases.keys().map(|name| id.sibling(name))).collect()
+    pub(crate) fn releases_of(&self, target: &TargetId) -> Vec<Arc<Release>> {
+        // The group only tells the store to keep more targets' Releases uncompressed. It does not
+        // change the result.
+        self.contents().releases.of_target(target, &Group::default())
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use belay_adapters::cluster::AnalysisRun;
+use belay_api::AnnotationPrefix;
 use belay_engine::analysis::AnalysisRunFacts;
 
-use super::{CachedKind, Stores, version::replaces};
+use super::Revision;
 use crate::key::{NamespacedName, TargetId};
 
 #[derive(Default)]
@@ -17,7 +18,7 @@ pub(super) struct Runs {
 
 struct KnownRun {
     target: TargetId,
-    resource_version: Option<String>,
+    revision: Revision,
 }
 
 impl Runs {
@@ -25,7 +26,38 @@ impl Runs {
         self.by_target.get(target).cloned().unwrap_or_default()
     }
 
-    fn remove(&mut self, id: &NamespacedName) -> Option<TargetId> {
+    pub(super) fn names(&self) -> Vec<NamespacedName> {
+        self.known.keys().cloned().collect()
+    }
+
+    pub(super) fn revision(&self, id: &NamespacedName) -> Option<Revision> {
+        self.known.get(id).map(|known| known.revision.clone())
+    }
+
+    /// Stores a run and returns its target, unless the store already has the same.
+    pub(super) fn put(
+        &mut self,
+        id: NamespacedName,
+        run: &AnalysisRun,
+        prefix: &AnnotationPrefix,
+    ) -> Option<TargetId> {
+        let Some((target, facts)) = run.facts(prefix) else { return self.remove(&id) };
+        let target = id.sibling(target);
+        let revision = Revision::of(&run.metadata);
+        let has_facts = self.by_target.get(&target).is_some_and(|runs| runs.contains(&facts));
+        if has_facts && self.revision(&id).as_ref() == Some(&revision) {
+            return None;
+        }
+
+        self.remove(&id);
+        self.known.insert(id, KnownRun { target: target.clone(), revision });
+        let runs = self.by_target.entry(target.clone()).or_default();
+        runs.insert(runs.partition_point(|other| other.name < facts.name), facts);
+        Some(target)
+    }
+
+    /// Removes a run and returns its target, unless the store did not have it.
+    pub(super) fn remove(&mut self, id: &NamespacedName) -> Option<TargetId> {
         let KnownRun { target, .. } = self.known.remove(id)?;
         let runs = self.by_target.get_mut(&target)?;
         runs.retain(|run| run.name != *id.name);
@@ -33,41 +65,5 @@ impl Runs {
             self.by_target.remove(&target);
         }
         Some(target)
-    }
-}
-
-impl CachedKind for AnalysisRun {
-    const EFFECT_IF_MISSING: Option<&str> = Some("no release is analysed");
-
-    fn put(self, stores: &Stores) {
-        let Some((target, run)) = self.facts(&stores.prefix) else { return };
-        let id = NamespacedName::from_metadata(&self.metadata);
-        let resource_version = self.metadata.resource_version.clone();
-
-        let mut contents = stores.contents();
-        if let Some(known) = contents.analysis_runs.known.get(&id)
-            && !replaces(known.resource_version.as_deref(), resource_version.as_deref())
-        {
-            return;
-        }
-
-        let target = id.sibling(target);
-        contents.analysis_runs.remove(&id);
-        let known = KnownRun { target: target.clone(), resource_version };
-        contents.analysis_runs.known.insert(id, known);
-        let runs = contents.analysis_runs.by_target.entry(target.clone()).or_default();
-        runs.insert(runs.partition_point(|other| other.name < run.name), run);
-        drop(contents);
-
-        stores.on_target_change(Some(target));
-    }
-
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        let target = stores.contents().analysis_runs.remove(id);
-        stores.on_target_change(target);
-    }
-
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.contents().analysis_runs.known.keys().cloned().collect()
     }
 }

@@ -2,12 +2,23 @@
 
 use std::sync::{Arc, Mutex};
 
-use belay_engine::observed::Accuracy;
+use belay_engine::{observed::Accuracy, workload::WorkloadObject};
 use serde_json::{Value, json};
 
 use super::*;
 
 pub(super) type Deployment = WatchedWorkload<k8s_openapi::api::apps::v1::Deployment>;
+
+pub(super) const DEPLOYMENT: Kind = Kind::Workload(WorkloadKind::Deployment);
+
+pub(super) trait Put: Into<Object> {
+    /// Lets the object arrive as an answer.
+    fn put(self, stores: &Stores) {
+        stores.accept(Answer::object(self));
+    }
+}
+
+impl<T: Into<Object>> Put for T {}
 
 pub(super) struct TestStores {
     pub(super) stores: Stores,
@@ -28,7 +39,7 @@ fn stores(enqueue: EnqueueFn) -> Stores {
     stores
 }
 
-fn listing_stores(enqueue: EnqueueFn) -> Stores {
+pub(super) fn listing_stores(enqueue: EnqueueFn) -> Stores {
     let settings = belay_engine::settings::Settings {
         pause_marks: vec!["old.example/paused".to_owned()],
         ..belay_engine::settings::Settings::default()
@@ -148,17 +159,43 @@ fn only_followed_workloads_are_kept() {
 fn a_list_of_releases_removes_only_what_was_known_before_it() {
     let test = test_stores();
     let target = id("web");
-    test.stores.put(release("web", "v1", 1, &json!({})));
+    release("web", "v1", 1, &json!({})).put(&test.stores);
     let known = test.stores.releases_of(&target);
     let newer = release("web", "v2", 2, &json!({}));
-    test.stores.put(newer.clone());
-    test.stores.replace_releases(&known, Vec::new());
+    newer.clone().put(&test.stores);
+    let known = known.iter().map(|release| &release.metadata);
+    test.stores.accept_list(Kind::Release, known, Vec::<Release>::new());
 
     let left = test.stores.releases_of(&target);
     assert_eq!(
         left.iter().map(|release| &release.metadata.name).collect::<Vec<_>>(),
         [&newer.metadata.name]
     );
+}
+
+#[test]
+fn a_list_queues_only_what_has_changed() {
+    let test = test_stores();
+    let list = |status: Value| {
+        let objects: [Object; 4] = [
+            deployment("web", 1, "01", FOLLOWED).into(),
+            release("api", "v1", 1, &status).into(),
+            rollback("web", "back", 1, &json!({})).into(),
+            target("web", "web").into(),
+        ];
+        for object in objects {
+            let kind = object.kind();
+            test.stores.follow(kind, Watched::ListRequested);
+            test.stores.follow(kind, Watched::Listed(object, "9"));
+            test.stores.follow(kind, Watched::ListEnded("9"));
+        }
+        test.enqueued()
+    };
+
+    list(json!({}));
+    assert_eq!(list(json!({})), [""; 0]);
+    // After a restore of etcd, a resourceVersion can be given out a second time.
+    assert_eq!(list(rolling("Rolling", None)), ["target shop/api"]);
 }
 
 #[test]
@@ -185,7 +222,7 @@ fn of_two_workloads_with_one_target_the_younger_names_the_older() {
     assert_eq!(test.snapshot_of("young").duplicate_of.as_deref(), Some("Deployment/web"));
     assert_eq!(test.snapshot_of("web").duplicate_of, None);
 
-    Deployment::remove(&test.stores, &id("web"));
+    test.stores.remove(DEPLOYMENT, &id("web"));
     assert_eq!(
         test.enqueued(),
         ["target shop/web", "Deployment shop/web", "Deployment shop/young"]
@@ -199,15 +236,15 @@ fn workloads_of_different_kinds_may_share_a_name() {
     let web = deployment("web", 1, "01", FOLLOWED);
     let metadata = kube::Resource::meta(&web).clone();
     let set = WorkloadObject::from_parts(WorkloadKind::StatefulSet, metadata, &json!({}));
-    test.stores.put_workload_object(&set);
-    assert_eq!(Deployment::names(&test.stores), [], "a list of Deployments does not remove it");
+    set.put(&test.stores);
+    assert_eq!(test.stores.names(DEPLOYMENT), [], "a list of Deployments does not remove it");
     web.put(&test.stores);
     assert_eq!(test.enqueued(), ["target shop/statefulset.web", "target shop/web"]);
     for name in ["web", "statefulset.web"] {
         assert_eq!(test.stores.find_key(&id(name)), Some(Key::Target(id(name))));
     }
 
-    Deployment::remove(&test.stores, &id("web"));
+    test.stores.remove(DEPLOYMENT, &id("web"));
     assert_eq!(test.stores.find_key(&id("web")), Some(Key::Target(id("statefulset.web"))));
 }
 
@@ -235,7 +272,7 @@ fn a_change_of_a_release_queues_its_target() {
     assert_eq!(test.enqueued(), ["target shop/web"]);
     assert_eq!(test.snapshot_of("web").releases.len(), 1);
 
-    Release::remove(&test.stores, &id("web-v1"));
+    test.stores.remove(Kind::Release, &id("web-v1"));
     assert_eq!(test.enqueued(), ["target shop/web"]);
     assert!(test.snapshot_of("web").releases.is_empty());
 }
@@ -259,7 +296,7 @@ fn a_record_under_another_name_is_a_former_one() {
     moved.put(&test.stores);
     deployment("api", 1, "02", FOLLOWED).put(&test.stores);
     assert_eq!((former("web"), former("api")), (vec![], vec!["old".to_owned()]));
-    ReleaseTarget::remove(&test.stores, &id("old"));
+    test.stores.remove(Kind::ReleaseTarget, &id("old"));
     assert_eq!(former("api"), [] as [String; 0]);
 }
 
@@ -296,14 +333,14 @@ fn a_rollout_whose_workload_is_gone_frees_its_slot() {
     }
     assert_eq!(test.snapshot_of("web").rolling_elsewhere.len(), 2);
 
-    Deployment::remove(&test.stores, &id("api"));
+    test.stores.remove(DEPLOYMENT, &id("api"));
     assert_eq!(test.snapshot_of("web").rolling_elsewhere.len(), 1);
     deployment("job", 2, "01", &[]).put(&test.stores);
     assert!(test.snapshot_of("web").rolling_elsewhere.is_empty());
     assert_eq!(*freed.lock().unwrap(), 2, "others may go on, and hear so");
 
     deployment("other", 1, "01", &[]).put(&test.stores);
-    Deployment::remove(&test.stores, &id("other"));
+    test.stores.remove(DEPLOYMENT, &id("other"));
     assert_eq!(*freed.lock().unwrap(), 2, "what nobody follows concerns nobody");
 }
 
@@ -360,7 +397,7 @@ fn a_rollback_of_a_target_without_a_workload_is_queued_under_that_target() {
     deployment("shop", 3, "01", AS_WEB).put(&test.stores);
     assert!(test.unfollowed("web").is_empty(), "somebody has it now");
     test.enqueued();
-    Deployment::remove(&test.stores, &id("shop"));
+    test.stores.remove(DEPLOYMENT, &id("shop"));
     assert_eq!(test.unfollowed("web"), ["back"]);
 }
 
@@ -387,7 +424,7 @@ fn rollbacks_wait_for_a_release_target_and_are_queued_when_it_is_deleted() {
     rollback("web", "back", 2, &json!({})).put(&test.stores);
     assert!(test.unfollowed("web").is_empty());
     test.enqueued();
-    ReleaseTarget::remove(&test.stores, &id("web"));
+    test.stores.remove(Kind::ReleaseTarget, &id("web"));
     assert_eq!(test.enqueued(), ["target shop/web"]);
     assert_eq!(test.unfollowed("web"), ["back"]);
 }

@@ -1,25 +1,43 @@
-//! Compares the resourceVersions of one object.
+//! Compares the resourceVersions of one kind.
 
 use kube::api::ObjectMeta;
 
-/// Whether `arrived` is the same object as `stored`, and not a newer version of it.
-pub(super) fn is_outdated(arrived: &ObjectMeta, stored: &ObjectMeta) -> bool {
-    arrived.uid == stored.uid
-        && !replaces(stored.resource_version.as_deref(), arrived.resource_version.as_deref())
-}
+/// A resourceVersion. Those of one kind are increasing decimal numbers (KEP-5504). One that is not
+/// a number is neither newer nor older than any other, so the later arrival wins.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) struct Version(Option<u128>);
 
-/// Whether `new` replaces `old`. The response to our own write may arrive before older watch
-/// events. The resourceVersions of one resource are increasing decimal numbers (KEP-5504). If one
-/// is not a number, the later arrival wins.
-pub(super) fn replaces(old: Option<&str>, new: Option<&str>) -> bool {
-    match (parse_version(old), parse_version(new)) {
-        (Some(old), Some(new)) => new > old,
-        _ => old != new,
+impl Version {
+    pub(super) fn parse(text: &str) -> Self {
+        Self(text.parse().ok())
+    }
+
+    pub(super) fn is_newer_than(self, other: Self) -> bool {
+        self.0.zip(other.0).is_some_and(|(own, other)| own > other)
+    }
+
+    /// Whether it is known to be the same as `other`, or older.
+    pub(super) fn is_at_most(self, other: Self) -> bool {
+        self.0.zip(other.0).is_some_and(|(own, other)| own <= other)
     }
 }
 
-fn parse_version(text: Option<&str>) -> Option<u128> {
-    text?.parse().ok()
+/// One state of one object.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Revision {
+    pub(crate) uid: String,
+    pub(super) version: Version,
+}
+
+impl Revision {
+    pub(super) fn new(uid: &str, resource_version: &str) -> Self {
+        Self { uid: uid.to_owned(), version: Version::parse(resource_version) }
+    }
+
+    pub(crate) fn of(metadata: &ObjectMeta) -> Self {
+        let uid = metadata.uid.as_deref().unwrap_or_default();
+        Self::new(uid, metadata.resource_version.as_deref().unwrap_or_default())
+    }
 }
 
 #[cfg(test)]
@@ -29,18 +47,20 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case::newer(Some("9"), Some("10"), true)]
-    #[case::older(Some("10"), Some("9"), false)]
-    #[case::same(Some("10"), Some("10"), false)]
-    #[case::first(None, Some("1"), true)]
-    #[case::no_number(Some("abc"), Some("1"), true)]
-    #[case::same_text(Some("abc"), Some("abc"), false)]
-    #[case::beyond_64_bits(Some("18446744073709551616"), Some("18446744073709551617"), true)]
+    #[case::newer("10", "9", true, false)]
+    #[case::older("9", "10", false, true)]
+    #[case::same("10", "10", false, true)]
+    #[case::other_is_missing("1", "", false, false)]
+    #[case::no_number("abc", "1", false, false)]
+    #[case::beyond_64_bits("18446744073709551617", "18446744073709551616", true, false)]
     fn the_greater_number_is_newer(
-        #[case] old: Option<&str>,
-        #[case] new: Option<&str>,
-        #[case] expected: bool,
+        #[case] own: &str,
+        #[case] other: &str,
+        #[case] is_newer: bool,
+        #[case] is_at_most: bool,
     ) {
-        assert_eq!(replaces(old, new), expected);
+        let own = Version::parse(own);
+        let other = Version::parse(other);
+        assert_eq!((own.is_newer_than(other), own.is_at_most(other)), (is_newer, is_at_most));
     }
 }

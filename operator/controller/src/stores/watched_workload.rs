@@ -3,26 +3,43 @@
 use std::{borrow::Cow, marker::PhantomData};
 
 use belay_engine::workload::{WorkloadKind, WorkloadObject};
-use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::{
+        apps::v1::{Deployment, StatefulSet},
+        batch::v1::CronJob,
+    },
+};
 use kube::{Resource, api::ObjectMeta};
-use serde::{Deserialize, Deserializer, de::Error as _};
+use serde::{Deserialize, Deserializer};
 
-use super::{CachedKind, Stores};
-use crate::key::{NamespacedName, WorkloadId};
+use super::{CachedKind, Kind, Object};
 
 /// A workload of the Kubernetes type `K`, which only provides the URL and the kind.
 #[derive(Debug, Clone)]
 pub(crate) struct WatchedWorkload<K>(WorkloadObject, PhantomData<K>);
 
-fn workload_kind<K: k8s_openapi::Resource>() -> Option<WorkloadKind> {
-    WorkloadKind::from_type_meta(K::API_VERSION, K::KIND)
+/// The Kubernetes type of a kind that Belay can follow.
+pub(crate) trait WorkloadType: k8s_openapi::Resource {
+    const WORKLOAD_KIND: WorkloadKind;
 }
 
-impl<'de, K: k8s_openapi::Resource> Deserialize<'de> for WatchedWorkload<K> {
+impl WorkloadType for Deployment {
+    const WORKLOAD_KIND: WorkloadKind = WorkloadKind::Deployment;
+}
+
+impl WorkloadType for StatefulSet {
+    const WORKLOAD_KIND: WorkloadKind = WorkloadKind::StatefulSet;
+}
+
+impl WorkloadType for CronJob {
+    const WORKLOAD_KIND: WorkloadKind = WorkloadKind::CronJob;
+}
+
+impl<'de, K: WorkloadType> Deserialize<'de> for WatchedWorkload<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // The items of a list have no `kind`, so it is taken from `K`.
-        let kind =
-            workload_kind::<K>().ok_or_else(|| D::Error::custom("not a kind of workload"))?;
+        let kind = K::WORKLOAD_KIND;
         Ok(Self(WorkloadObject { kind, ..WorkloadObject::deserialize(deserializer)? }, PhantomData))
     }
 }
@@ -56,19 +73,12 @@ impl<K: k8s_openapi::Resource> Resource for WatchedWorkload<K> {
     }
 }
 
-impl<K: k8s_openapi::Resource> CachedKind for WatchedWorkload<K> {
-    fn put(self, stores: &Stores) {
-        stores.put_workload_object(&self.0);
-    }
+impl<K: WorkloadType> CachedKind for WatchedWorkload<K> {
+    const KIND: Kind = Kind::Workload(K::WORKLOAD_KIND);
+}
 
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        if let Some(kind) = workload_kind::<K>() {
-            stores.put_workload(&WorkloadId::new(kind, id.clone()), None);
-        }
-    }
-
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        let Some(kind) = workload_kind::<K>() else { return Vec::new() };
-        stores.contents().workloads.names(kind)
+impl<K> From<WatchedWorkload<K>> for Object {
+    fn from(workload: WatchedWorkload<K>) -> Self {
+        workload.0.into()
     }
 }

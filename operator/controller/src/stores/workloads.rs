@@ -11,14 +11,14 @@ use belay_engine::{
     workload::{TemplatePodSpec, WorkloadKind, WorkloadObject},
 };
 
-use super::{multimap::MultiMap, version::replaces};
+use super::multimap::MultiMap;
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
 /// Helm sets this annotation on every object of a release.
 const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// The facts about a workload, and what the controller needs for further reads.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Workload {
     pub(crate) id: WorkloadId,
     pub(crate) facts: WorkloadFacts,
@@ -182,20 +182,15 @@ impl Workloads {
 
     /// Stores a workload, or removes it if it is `None`. Returns whether anything changed.
     pub(super) fn put(&mut self, id: &WorkloadId, new: Option<Workload>) -> bool {
-        if let Some(old) = self.all.get(id)
-            && let Some(new) = &new
-            && old.facts.uid == new.facts.uid
-            && !replaces(Some(&old.facts.resource_version), Some(&new.facts.resource_version))
-        {
+        if self.all.get(id).map(Arc::as_ref) == new.as_ref() {
             return false;
         }
 
-        let old = self.all.remove(id);
-        if let Some(old) = &old {
-            self.remove_from_indexes(id, old);
+        if let Some(old) = self.all.remove(id) {
+            self.remove_from_indexes(id, &old);
         }
 
-        let Some(new) = new else { return old.is_some() };
+        let Some(new) = new else { return true };
         self.add_to_indexes(&new);
         self.all.insert(new.id.clone(), Arc::new(new));
         true

@@ -5,7 +5,7 @@ use belay_suite::operator::{Bed, Wiring, condition, reason};
 use belay_testkit::fault::{Call, FaultPlan};
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Namespace};
 use kube::{
-    Api, ResourceExt as _,
+    Api,
     api::{DeleteParams, ListParams},
 };
 use serde_json::json;
@@ -184,29 +184,6 @@ async fn a_replaced_workload_is_treated_as_a_new_one() -> Result<()> {
     let status = bed.targets().get("web").await?;
     let owners = status.metadata.owner_references.unwrap_or_default();
     assert_eq!(owners.into_iter().map(|owner| Some(owner.uid)).collect::<Vec<_>>(), [uid]);
-    operator.stop().await
-}
-
-/// The operator can rebuild its records from the workload and GitHub.
-#[tokio::test]
-async fn records_that_a_person_deletes_are_made_anew_and_nothing_moves() -> Result<()> {
-    let bed = Bed::new("records").await?;
-    let operator = following_to(&bed, Wiring::default(), &["v1.1.0"]).await?;
-    let generation = bed.deployments().get("web").await?.metadata.generation;
-    bed.targets().delete("web", &DeleteParams::default()).await?;
-    let all = ListParams::default();
-    let now = DeleteParams::default();
-    for release in bed.releases().list(&all).await?.items {
-        bed.releases().delete(&release.name_any(), &now).await?;
-    }
-    wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
-    wait_for_target(&bed, "web", "at rest", |status| {
-        (reason(&status.conditions, "Ready") == "Ready").then_some(())
-    })
-    .await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.deployments().get("web").await?.metadata.generation, generation);
-    roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }
 

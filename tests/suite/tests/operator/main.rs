@@ -17,6 +17,7 @@ mod hold;
 mod images;
 mod instances;
 mod kinds;
+mod late_answers;
 mod lifetime;
 mod limitations;
 mod migrations;

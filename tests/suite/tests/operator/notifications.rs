@@ -44,6 +44,11 @@ impl Webhook {
         Ok(Wiring { notify: Some(settings), ..Wiring::default() })
     }
 
+    /// The types of the events so far.
+    pub(crate) fn types(&self) -> Vec<Value> {
+        self.receiver.events().iter().map(|event| event["type"].clone()).collect()
+    }
+
     /// Waits for an event in a message whose signature the receiver has verified, and pastes its
     /// command.
     pub(crate) async fn heard(&self, bed: &Bed, kind: &str) -> Result<Value> {
@@ -86,10 +91,8 @@ async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
     bed.annotate("web", "bake", json!("<!channel>")).await?;
     let event = webhook.heard(&bed, "target.stalled").await?;
     assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
-    let kinds: Vec<_> =
-        webhook.receiver.events().iter().map(|event| event["type"].clone()).collect();
     assert_eq!(
-        kinds,
+        webhook.types(),
         [
             "release.failed",
             "release.blocked",

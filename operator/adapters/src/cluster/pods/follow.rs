@@ -11,8 +11,9 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::cache::{PodCache, Watched};
-use crate::cluster::watch::{Cache, ObjectNames, Recovery, watch};
+use crate::cluster::watch::{Cache, Recovery, watch};
 
+const PAGE_SIZE: u32 = 500;
 /// The interval between lists when the operator has no permission to watch.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The watch is retried after this many lists, in case the permission has been granted.
@@ -30,10 +31,10 @@ where
         api: api.clone(),
         selector,
         cache,
-        unfinished_list: Some(Vec::new()),
+        unfinished_list: Vec::new(),
         backoff: DefaultBackoff::default(),
     };
-    watch(api, watcher::Config::default().labels(selector), updater).await;
+    watch(api, ListParams::default().labels(selector).limit(PAGE_SIZE), updater).await;
 }
 
 struct CacheUpdater<'a, K> {
@@ -41,31 +42,32 @@ struct CacheUpdater<'a, K> {
     selector: &'a str,
     cache: &'a PodCache,
     /// Buffers a list until it is complete, so that no rollout is judged by only some of its pods.
-    unfinished_list: Option<Vec<K>>,
+    unfinished_list: Vec<K>,
     backoff: DefaultBackoff,
 }
 
 impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for CacheUpdater<'_, K> {
-    fn put(&mut self, object: K) {
-        match &mut self.unfinished_list {
-            Some(unfinished_list) => unfinished_list.push(object),
-            None => self.cache.put(&object),
-        }
+    fn list_requested(&mut self) {
+        self.unfinished_list.clear();
     }
 
-    fn remove(&mut self, object: &K) {
+    fn listed(&mut self, object: K, _list_version: &str) {
+        self.unfinished_list.push(object);
+    }
+
+    fn list_ended(&mut self, _list_version: &str) {
+        self.cache.replace_all(&std::mem::take(&mut self.unfinished_list));
+    }
+
+    fn changed(&mut self, object: K) {
+        self.cache.put(&object);
+    }
+
+    fn deleted(&mut self, object: &K) {
         self.cache.remove(object);
     }
 
-    /// Hands the complete list to the cache. It replaces everything, so the names are not needed.
-    fn retain(&mut self, _: &ObjectNames) {
-        if let Some(unfinished_list) = self.unfinished_list.take() {
-            self.cache.replace_all(&unfinished_list);
-        }
-    }
-
     async fn failed(&mut self, error: watcher::Error) -> Recovery {
-        self.unfinished_list = Some(Vec::new());
         match &error {
             watcher::Error::InitialListFailed(error) => {
                 self.cache.mark_unknown::<K>(describe_failure(error));

@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 use belay_api::{annotations::AnnotationKey, limits, names::ANNOTATIONS_FIELD_MANAGER};
-use belay_connect::error_chain;
 use belay_engine::{
-    observed::{RefusalCause, WorkloadFacts},
+    observed::WorkloadFacts,
     plan::{Intent, Precondition},
     workload::{WorkloadKind, WorkloadObject},
 };
@@ -30,21 +29,12 @@ pub(super) enum ApplyMode {
 
 impl Writer {
     /// Sends an apply through admission without storing it.
-    ///
-    /// # Errors
-    /// Why it was refused. A request that got no answer is [`RefusalCause::Failed`].
     pub async fn dry_run(
         &self,
         scope: WriteScope<'_>,
         intent: &Intent,
-    ) -> Result<(), RefusalCause> {
-        match self.apply(scope, intent, ApplyMode::DryRun).await {
-            Ok(WriteResult::Refused(refusal)) => Err(refusal),
-            Ok(_) => Ok(()),
-            Err(error) => Err(RefusalCause::Failed {
-                message: limits::clip(&error_chain(&error), MAX_MESSAGE),
-            }),
-        }
+    ) -> Result<WriteResult, RequestError> {
+        self.apply(scope, intent, ApplyMode::DryRun).await
     }
 
     /// Sets or removes annotations of a workload. It uses another field manager than

@@ -98,7 +98,8 @@ pub enum WriteResult {
     Paused(Box<ScaledObject>),
     /// The apply, the pause or the Job was rejected for a reason that the next plan needs to know.
     Refused(RefusalCause),
-    /// The object was deleted, or was already gone.
+    /// The object was deleted, or was already gone. If a finalizer keeps a Release, a Rollback or
+    /// a ReleaseTarget, the result is that object instead.
     Deleted,
 }
 
@@ -208,15 +209,21 @@ impl Writer {
 
             Step::DeleteRelease { name, precondition } => {
                 let version = Some(precondition.resource_version.as_str());
-                self.delete::<Release>(namespace, name, &precondition.uid, version).await
+                let kept = self.delete(namespace, name, &precondition.uid, version).await?;
+                Ok(kept.map_or(WriteResult::Deleted, WriteResult::Release))
             }
             Step::DeleteRollback { name, precondition } => {
                 let version = Some(precondition.resource_version.as_str());
-                self.delete::<Rollback>(namespace, name, &precondition.uid, version).await
+                let kept = self.delete(namespace, name, &precondition.uid, version).await?;
+                Ok(kept.map_or(WriteResult::Deleted, WriteResult::Rollback))
             }
-            Step::DeletePod { name, uid } => self.delete::<Pod>(namespace, name, uid, None).await,
+            Step::DeletePod { name, uid } => {
+                self.delete::<Pod>(namespace, name, uid, None).await?;
+                Ok(WriteResult::Deleted)
+            }
             Step::DeleteTarget { uid } => {
-                self.delete::<ReleaseTarget>(namespace, scope.target, uid, None).await
+                let kept = self.delete(namespace, scope.target, uid, None).await?;
+                Ok(kept.map_or(WriteResult::Deleted, WriteResult::Target))
             }
         }
     }

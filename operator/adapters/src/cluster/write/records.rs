@@ -3,12 +3,13 @@
 use belay_api::{annotations::AnnotationKey, names::STATUS_FIELD_MANAGER};
 use belay_engine::plan::{Precondition, RecordKind};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use serde::{Serialize, de::IgnoredAny};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{WriteResult, Writer};
 use crate::cluster::{
-    RequestError,
+    ErrorClass, RequestError,
+    error::Cause,
     send::{Namespaced, describe_operation, json_body, request_builder, with_strict_validation},
 };
 
@@ -153,14 +154,15 @@ impl Writer {
         self.sender.send(&operation, request).await
     }
 
-    /// Deletes an object if it still has this uid and, if given, this resourceVersion.
+    /// Deletes an object if it still has this uid and, if given, this resourceVersion. Returns
+    /// the object if a finalizer still keeps it.
     pub(super) async fn delete<K: Namespaced>(
         &self,
         namespace: &str,
         name: &str,
         uid: &str,
         resource_version: Option<&str>,
-    ) -> Result<WriteResult, RequestError> {
+    ) -> Result<Option<Box<K>>, RequestError> {
         let operation = describe_operation::<K>("delete", namespace, name);
         let params = DeleteParams::default().preconditions(Preconditions {
             uid: Some(uid.to_owned()),
@@ -168,7 +170,14 @@ impl Writer {
         });
         let request = request_builder::<K>(namespace).delete(name, &params);
         // An object that is already gone counts as deleted.
-        self.sender.send_opt::<IgnoredAny>(&operation, request).await?;
-        Ok(WriteResult::Deleted)
+        let answer = self.sender.send_opt::<Value>(&operation, request).await?.unwrap_or_default();
+        if answer["metadata"]["finalizers"].as_array().is_none_or(Vec::is_empty) {
+            return Ok(None);
+        }
+
+        // Parsing from text compiles no second parser for each type.
+        serde_json::from_str(&answer.to_string()).map(Some).map_err(|error| {
+            RequestError::new(operation, ErrorClass::Bug, Cause::Unreadable(error))
+        })
     }
 }

@@ -191,6 +191,13 @@ async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer:
 }
 
 #[tokio::test]
+async fn an_object_that_a_finalizer_keeps_is_not_reported_as_deleted() {
+    let kept = json!({ "metadata": { "name": "web-target", "finalizers": ["example.com/keep"] } });
+    let (result, _) = act(Scripted::ok(&kept), Step::DeleteTarget { uid: "t-1".to_owned() }).await;
+    assert_eq!(result.unwrap(), WriteResult::Target(serde_json::from_value(kept).unwrap()));
+}
+
+#[tokio::test]
 async fn a_target_is_deleted_by_its_uid_alone() {
     let step = Step::DeleteTarget { uid: "t-1".to_owned() };
     let (result, request) = act(Scripted::ok(&json!({})), step).await;

@@ -38,8 +38,14 @@ impl History<'_> {
         is_needed: impl Fn(&Release) -> bool,
         deletion_order: impl Fn(&Release, &Release) -> Ordering,
     ) -> Option<Step> {
-        if self.releases.len() > releases_to_keep(limit) {
-            let unneeded = self.releases.iter().copied().filter(|release| {
+        // One that only waits for somebody's finalizer does not count.
+        let staying = self
+            .releases
+            .iter()
+            .copied()
+            .filter(|release| release.metadata.deletion_timestamp.is_none());
+        if staying.clone().count() > releases_to_keep(limit) {
+            let unneeded = staying.filter(|release| {
                 !self.is_active(release)
                     && !is_needed(release)
                     && !self.has_pending_rollback_for(release)
@@ -60,7 +66,9 @@ impl History<'_> {
     }
 
     fn delete_excess_rollback(&self) -> Option<Step> {
-        let mut ended = self.rollbacks.iter().filter(|rollback| has_ended(rollback));
+        let mut ended = self.rollbacks.iter().filter(|rollback| {
+            has_ended(rollback) && rollback.metadata.deletion_timestamp.is_none()
+        });
         if ended.clone().count() <= MAX_ENDED_ROLLBACKS {
             return None;
         }
