@@ -10,7 +10,7 @@ use std::{
 };
 
 use belay_adapters::{
-    egress::{Proxy, ProxyLogin},
+    egress::{Proxy, ProxyLogin, RefusedPassword},
     notify::{DeliveryOutcome, Notifier, NotifierSettings, Timing},
     registry::{DnsLookup, HostPolicy},
 };
@@ -21,6 +21,7 @@ use belay_testkit::{
     receiver::{self, PATH, Receiver, write_secret},
     wait,
 };
+use http::StatusCode;
 use rstest::rstest;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use tempfile::{NamedTempFile, TempDir};
@@ -254,6 +255,49 @@ async fn the_proxy_carries_a_message_over_tls() {
     scene.counted(0, DeliveryOutcome::Delivered, 1).await;
     assert_eq!(proxy.asked(), ["chat.example:443"]);
     assert_eq!(receiver.events().len(), 1);
+}
+
+#[rstest]
+#[case::tunnel("https", Some("belay:expired"), 1)]
+#[case::plain_http("http", Some("belay:expired"), 1)]
+#[case::no_password_to_protect("https", None, 2)]
+#[tokio::test]
+async fn a_message_is_given_up_after_the_proxys_refusal(
+    #[case] scheme: &str,
+    #[case] login: Option<&str>,
+    #[case] refusals_of_two_messages: usize,
+) {
+    let proxy = EgressProxy::start(0).await.unwrap();
+    let mut scene = Scene::new(&[&format!("{scheme}://chat.example")]);
+    scene.settings.proxy =
+        Some(Proxy::new(&proxy.url.parse().unwrap(), &[], login.and_then(ProxyLogin::parse)));
+
+    let notifier = scene.send(1);
+    scene.counted(0, DeliveryOutcome::Dropped, 1).await;
+    scene.logged("have the proxy allow the webhook's host").await;
+    assert_eq!(proxy.refusals(), 1);
+
+    notifier.send(&event("api"));
+    scene.counted(0, DeliveryOutcome::Dropped, 2).await;
+    assert_eq!(proxy.refusals(), refusals_of_two_messages);
+}
+
+#[tokio::test]
+async fn the_proxys_refusal_of_other_hosts_holds_no_message_back() {
+    let receiver = Receiver::start(None, &[]).unwrap();
+    let server = EgressProxy::start(0).await.unwrap();
+    let proxy = Proxy::new(&server.url.parse().unwrap(), &[], ProxyLogin::parse(LOGIN));
+    for url in ["https://github.example", "https://registry.example"] {
+        let denial = async { Ok::<_, RefusedPassword>(StatusCode::PROXY_AUTHENTICATION_REQUIRED) };
+        proxy.send(&url.parse().unwrap(), denial, |status| *status).await.unwrap_err();
+    }
+    let mut scene = Scene::new(&[&format!("http://chat.example:{}", receiver.server.port)]);
+    scene.settings.proxy = Some(proxy);
+
+    let _notifier = scene.send(1);
+
+    scene.counted(0, DeliveryOutcome::Delivered, 1).await;
+    assert_eq!(server.asked().len(), 1);
 }
 
 fn trusting(authority: &Authority) -> Vec<CertificateDer<'static>> {

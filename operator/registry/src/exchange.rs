@@ -14,6 +14,7 @@ use super::{
     Access, HostRefusal, Patience, Registry, RegistryError, RequestKind, ResponseProblem,
     client::within,
     hosts::host_name,
+    overload::Retries,
     pace::{HostPace, Priority, Tempo},
     patience::Refusal,
     reply::Reply,
@@ -31,8 +32,6 @@ const MAX_REDIRECTS: u32 = 3;
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
 /// How long one request may wait in total before its retries.
 const MAX_RETRY_WAIT: Duration = Duration::from_secs(5);
-/// How often a request is repeated that may have failed because too many were under way.
-const MAX_CROWDED_RETRIES: u32 = 2;
 
 /// The `Accept` header for a manifest. It has all four media types, because a registry returns a
 /// different digest if the client does not accept an index.
@@ -46,32 +45,22 @@ pub(super) struct RegistryRequest<'a> {
     pub(super) method: Method,
     pub(super) url: Url,
     pub(super) access: &'a Access,
+    /// Whether the registry has accepted the password in `access`, so that it locks no account.
+    pub(super) is_password_accepted: bool,
 }
 
 impl<'a> RegistryRequest<'a> {
     pub(super) fn get(kind: RequestKind, url: Url, access: &'a Access) -> Self {
-        Self { kind, method: Method::GET, url, access }
+        Self { kind, method: Method::GET, url, access, is_password_accepted: false }
     }
 
     fn is_list(&self) -> bool {
         self.kind == RequestKind::Tags
     }
 
-    /// Whether it sends a password to a token server, or checks one.
+    /// Whether it sends a password that may be wrong to a token server, or checks one.
     fn is_login(&self) -> bool {
-        self.kind == RequestKind::Token && !self.access.is_anonymous()
-    }
-
-    /// Whether this is how a registry or a proxy turns away a request too many, apart from a 429.
-    fn is_turned_away(&self, result: &Result<Reply, RegistryError>) -> bool {
-        match result {
-            Ok(reply) => reply.status == StatusCode::SERVICE_UNAVAILABLE,
-            // A password that may have arrived is not sent again.
-            Err(RegistryError::Transport { source, .. }) => {
-                !source.is_timeout() && (source.is_connect() || !self.is_login())
-            }
-            Err(_) => false,
-        }
+        self.kind == RequestKind::Token && !self.access.is_anonymous() && !self.is_password_accepted
     }
 
     /// The kind of delay that this request must wait for, besides [`DelayScope::All`].
@@ -164,7 +153,7 @@ impl Registry {
             None => (DelayScope::All, Priority::ImageCheck),
         };
         let mut waited = Duration::ZERO;
-        let mut crowded_retries = 0;
+        let mut retries = Retries::default();
 
         loop {
             // A host has a pace, which is a gap between requests, once it has refused one.
@@ -172,7 +161,7 @@ impl Registry {
             if let Some(pace) = &pace {
                 pace.wait_for_turn(priority).await;
             }
-            let is_careful = crowded_retries > 0 && self.proxy.is_some();
+            let is_careful = retries.was_turned_away() && self.proxy.is_some();
             let place = match self.patience {
                 Some(_) => Some(self.places.take(&host, is_careful).await),
                 None => None,
@@ -200,13 +189,8 @@ impl Registry {
             if let Some(place) = place {
                 if throttling.is_some() {
                     place.record_overload();
-                } else if request.is_turned_away(&result) {
-                    if place.record_overload() && crowded_retries < MAX_CROWDED_RETRIES {
-                        crowded_retries += 1;
-                        continue;
-                    }
-                } else if result.is_ok() {
-                    place.record_answer();
+                } else if retries.record(&place, &result, request.is_login()) {
+                    continue;
                 }
             }
 
@@ -268,7 +252,7 @@ impl Registry {
         let mut response = self.build_request(request, keeps_connection).send().await;
         // A server may close an idle connection just as a request is sent on it. A login is not
         // repeated, because a wrong password must count only once.
-        if kind != RequestKind::Token && response.as_ref().is_err_and(is_connection_lost) {
+        if !request.is_login() && response.as_ref().is_err_and(is_connection_lost) {
             response = self.build_request(request, keeps_connection).send().await;
         }
         let response = response.map_err(|error| transport_error(host, kind, error))?;
@@ -307,7 +291,7 @@ impl Registry {
         request: &RegistryRequest<'_>,
         keeps_connection: bool,
     ) -> reqwest::RequestBuilder {
-        let RegistryRequest { kind, method, url, access } = request;
+        let RegistryRequest { kind, method, url, access, .. } = request;
         let mut builder = self.http.request(method.clone(), url.clone());
         if !keeps_connection {
             builder = builder.header(header::CONNECTION, "close");

@@ -216,7 +216,8 @@ impl Registry {
         access: &Access,
     ) -> Result<Reply, RegistryError> {
         let url = image.url(base, "manifests", tag_or_digest);
-        self.request(RegistryRequest { kind: RequestKind::Manifest, method, url, access }).await
+        let get = RegistryRequest::get(RequestKind::Manifest, url, access);
+        self.request(RegistryRequest { method, ..get }).await
     }
 }
 

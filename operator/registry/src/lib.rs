@@ -31,6 +31,7 @@ mod image;
 mod keyring;
 mod login_check;
 mod manifest;
+mod overload;
 mod pace;
 mod paging;
 mod patience;

@@ -18,51 +18,61 @@ use super::{
 
 /// The registry, and the fingerprint of the credential.
 type LoginKey = (String, [u8; 32]);
-/// The HTTP status with which the registry has refused the login, if it has.
-type Verdict = Arc<OnceCell<Option<u16>>>;
+type Verdicts = BTreeMap<LoginKey, Arc<OnceCell<Verdict>>>;
+
+#[derive(Clone, Copy)]
+enum Verdict {
+    Accepted,
+    /// With this HTTP status.
+    Refused(u16),
+    Unknown,
+}
 
 #[derive(Default)]
-pub(super) struct LoginChecks(Mutex<BTreeMap<LoginKey, Verdict>>);
+pub(super) struct LoginChecks(Mutex<Verdicts>);
 
 impl LoginChecks {
-    fn verdicts(&self) -> MutexGuard<'_, BTreeMap<LoginKey, Verdict>> {
+    fn verdicts(&self) -> MutexGuard<'_, Verdicts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Registry {
-    /// Fails if the registry refuses the password at `url`, or has done so before. Only a client
-    /// with [`Patience`](super::Patience) checks that, because the verdict is kept for ever.
+    /// Returns whether the registry is known to accept the password at `url`. Fails if it refuses
+    /// it, or has done so before. Only a client with [`Patience`](super::Patience) checks that,
+    /// because the verdict is kept for ever.
     pub(super) async fn check_login(
         &self,
         url: &Url,
         image: &Image,
         credential: &PullCredential,
-    ) -> Result<(), RegistryError> {
+    ) -> Result<bool, RegistryError> {
         if self.patience.is_none() {
-            return Ok(());
+            return Ok(false);
         }
 
         let key = (image.registry().to_owned(), credential.fingerprint());
         let verdict = self.login_checks.verdicts().entry(key).or_default().clone();
         match *verdict.get_or_init(|| Box::pin(self.try_login(url, credential))).await {
-            Some(status) => {
+            Verdict::Refused(status) => {
                 let host = image.registry().to_owned();
                 Err(RegistryError::Denied { host, kind: RequestKind::Token, status })
             }
-            None => Ok(()),
+            Verdict::Accepted => Ok(true),
+            Verdict::Unknown => Ok(false),
         }
     }
 
-    /// Returns the status of a refusal. Any other failure is left for the next request to report.
-    async fn try_login(&self, url: &Url, credential: &PullCredential) -> Option<u16> {
+    /// A failure other than a refusal is left for the next request to report.
+    async fn try_login(&self, url: &Url, credential: &PullCredential) -> Verdict {
         let access =
             Access { auth: credential.basic_auth(), ..Access::anonymous(url, Some(credential)) };
         let request = RegistryRequest::get(RequestKind::Token, url.clone(), &access);
         match self.request(request).await.and_then(Reply::require_ok) {
-            Err(RegistryError::Denied { status, .. }) => Some(status),
-            Err(RegistryError::Throttled { .. }) => Some(429),
-            Ok(_) | Err(_) => None,
+            Err(RegistryError::Denied { status, .. }) => Verdict::Refused(status),
+            Err(RegistryError::Throttled { .. }) => Verdict::Refused(429),
+            Err(_) => Verdict::Unknown,
+            Ok(_) => Verdict::Accepted,
         }
     }
 
@@ -70,6 +80,9 @@ impl Registry {
     /// has.
     pub fn login_refusal(&self, image: &Image, credential: &PullCredential) -> Option<u16> {
         let key = (image.registry().to_owned(), credential.fingerprint());
-        *self.login_checks.verdicts().get(&key)?.get()?
+        match *self.login_checks.verdicts().get(&key)?.get()? {
+            Verdict::Refused(status) => Some(status),
+            Verdict::Accepted | Verdict::Unknown => None,
+        }
     }
 }

@@ -29,6 +29,7 @@ pub struct Patience {
 #[derive(Clone, Copy)]
 pub(crate) struct Refusal {
     pub(crate) requested_wait: Option<Duration>,
+    /// Whether it has sent a password that the registry has not accepted yet.
     pub(crate) is_login: bool,
     /// Since when the host has refused every such request.
     pub(crate) since: Instant,

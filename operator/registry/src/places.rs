@@ -128,6 +128,10 @@ impl Place<'_> {
         self.places.state().host(self.host).has_answered = true;
     }
 
+    pub(super) fn has_host_answered(&self) -> bool {
+        self.places.state().host(self.host).has_answered
+    }
+
     /// Leaves the host only a few places. Returns whether so many requests have been under way that
     /// their number may be the cause.
     pub(super) fn record_overload(&self) -> bool {
@@ -157,6 +161,7 @@ impl Drop for Handshake {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{RegistryError, overload::Retries};
 
     fn fill<'a>(places: &'a Places, host: &'a str) -> Vec<Place<'a>> {
         std::iter::from_fn(|| places.try_take(host, false)).collect()
@@ -171,6 +176,15 @@ mod tests {
 
         assert!(taken[0].record_overload());
         drop(taken);
+        assert_eq!(fill(&places, "a").len(), 16);
+    }
+
+    #[test]
+    fn a_timeout_leaves_its_host_few_places() {
+        let places = Places::default();
+        let timeout = Err(RegistryError::Deadline { host: "a".to_owned(), seconds: 30 });
+        Retries::default().record(&fill(&places, "a")[0], &timeout, false);
+
         assert_eq!(fill(&places, "a").len(), 16);
     }
 

@@ -78,16 +78,19 @@ impl Registry {
         if let Some(service) = &challenge.service {
             url.query_pairs_mut().append_pair("service", service);
         }
-        if let Some(credential) = credential {
-            self.check_login(&url, image, credential).await?;
-        }
+        let is_password_accepted = match credential {
+            Some(credential) => self.check_login(&url, image, credential).await?,
+            None => false,
+        };
         // A redirect may have changed the repository's name.
         let repository = repository_in(registry).unwrap_or(image.repository());
         url.query_pairs_mut().append_pair("scope", &read_only_scope(repository, challenge));
 
         let auth = credential.map_or(RegistryAuth::Anonymous, PullCredential::basic_auth);
         let access = Access { auth, ..Access::anonymous(&url, credential) };
-        let reply = self.request(RegistryRequest::get(kind, url, &access)).await?.require_ok()?;
+        let request =
+            RegistryRequest { is_password_accepted, ..RegistryRequest::get(kind, url, &access) };
+        let reply = self.request(request).await?.require_ok()?;
         match parse_token(&reply.body) {
             Some(token) => Ok(RegistryAuth::Bearer(token)),
             None => Err(reply.unreadable(ResponseProblem::NoToken)),

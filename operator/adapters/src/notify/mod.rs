@@ -143,7 +143,9 @@ impl Notifier {
         let mut outboxes = Vec::new();
         let mut tasks = JoinSet::new();
         for folder in &settings.folders {
-            let webhook = Webhook::new(folder.clone(), hosts.clone(), http.clone());
+            // A message may be the only way to learn that the proxy refuses another host.
+            let proxy = settings.proxy.as_ref().map(Proxy::with_own_refusals);
+            let webhook = Webhook::new(folder.clone(), hosts.clone(), http.clone(), proxy);
             let subscription = settings.subscriptions.get(&webhook.name).cloned();
             let outbox = Arc::new(Outbox {
                 subscription: subscription.unwrap_or_default(),

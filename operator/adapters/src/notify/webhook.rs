@@ -6,7 +6,7 @@
 use std::{path::PathBuf, str::FromStr, sync::Arc, time::Duration};
 
 use belay_connect::error_chain;
-use http::header::CONTENT_TYPE;
+use http::{StatusCode, header::CONTENT_TYPE};
 use jiff::Timestamp;
 use reqwest::Url;
 use tracing::{Dispatch, instrument::WithSubscriber as _};
@@ -14,6 +14,7 @@ use tracing::{Dispatch, instrument::WithSubscriber as _};
 use super::signature::SigningKeys;
 use crate::{
     credential_file,
+    egress::{Proxy, RefusedPassword, is_proxy_refusal},
     registry::{HostPolicy, HostRefusal},
     retry_after,
 };
@@ -23,6 +24,7 @@ pub(super) struct Webhook {
     folder: PathBuf,
     hosts: Arc<HostPolicy>,
     http: reqwest::Client,
+    proxy: Option<Proxy>,
 }
 
 /// The content of a webhook's Secret.
@@ -44,10 +46,21 @@ impl PostFailure {
         Self { cause, is_final: false, retry_after: Duration::ZERO }
     }
 
+    /// Further attempts with a refused password could lock the account.
+    fn refused_by_proxy() -> Self {
+        let cause = "the proxy has refused the password (407); correct proxy.credentialsSecret and \
+                     restart the operator, or have the proxy allow the webhook's host";
+        Self { cause: cause.to_owned(), is_final: true, retry_after: Duration::ZERO }
+    }
+
     /// Classifies a response with an error status. Its body is never read, because that may be
     /// endless, or repeat the address.
     fn from_response(response: &reqwest::Response) -> Self {
         let status = response.status();
+        if status == StatusCode::PROXY_AUTHENTICATION_REQUIRED {
+            return Self::refused_by_proxy();
+        }
+
         let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
         let hint = match status.as_u16() {
             400 | 413 => {
@@ -67,6 +80,15 @@ impl PostFailure {
     }
 }
 
+/// Why a request got no response.
+#[derive(Debug, thiserror::Error)]
+enum SendError {
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
+    #[error(transparent)]
+    RefusedPassword(#[from] RefusedPassword),
+}
+
 /// Why a webhook's Secret cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SecretError {
@@ -84,9 +106,14 @@ pub(super) enum SecretError {
 }
 
 impl Webhook {
-    pub(super) fn new(folder: PathBuf, hosts: Arc<HostPolicy>, http: reqwest::Client) -> Self {
+    pub(super) fn new(
+        folder: PathBuf,
+        hosts: Arc<HostPolicy>,
+        http: reqwest::Client,
+        proxy: Option<Proxy>,
+    ) -> Self {
         let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        Self { name, folder, hosts, http }
+        Self { name, folder, hosts, http, proxy }
     }
 
     /// Reads the webhook's address and keys. This happens before each attempt, so a Secret can be
@@ -121,11 +148,18 @@ impl Webhook {
             .body(body.to_owned());
 
         // The HTTP and TLS libraries would log the host.
-        let response = request.send().with_subscriber(Dispatch::none()).await;
+        let sending = async { Ok(request.send().with_subscriber(Dispatch::none()).await?) };
+        let response = match &self.proxy {
+            Some(proxy) => proxy.send(&url, sending, reqwest::Response::status).await,
+            None => sending.await,
+        };
         match response {
             Ok(response) if response.status().is_success() => Ok(()),
             Ok(response) => Err(PostFailure::from_response(&response)),
-            Err(error) => Err(PostFailure::temporary(describe_without_host(error, &url))),
+            Err(SendError::Http(error)) if !is_proxy_refusal(&error) => {
+                Err(PostFailure::temporary(describe_without_host(error, &url)))
+            }
+            Err(_) => Err(PostFailure::refused_by_proxy()),
         }
     }
 }

@@ -8,7 +8,7 @@ use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
 use rustls_platform_verifier::Verifier;
 
 use super::proxy_check::ProxyCheck;
-pub use super::proxy_check::RefusedPassword;
+pub use super::proxy_check::{RefusedPassword, is_proxy_refusal};
 
 /// The `User-Agent` that is sent to GitHub and to registries.
 pub const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
@@ -85,6 +85,13 @@ impl Proxy {
             has_login: false,
             check: Arc::new(ProxyCheck::new(tries)),
         }
+    }
+
+    /// Returns the same proxy for a client that only its own host's refusal may stop. Its refusals
+    /// do not stop the other clients either.
+    #[must_use]
+    pub fn with_own_refusals(&self) -> Self {
+        Self { check: Arc::new(ProxyCheck::new(usize::MAX)), ..self.clone() }
     }
 
     /// Runs `request`, which is for `destination`, unless it would send a refused password.

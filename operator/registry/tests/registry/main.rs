@@ -7,6 +7,7 @@
 )]
 
 mod answers;
+mod busy;
 mod digests;
 mod fake;
 mod handshake;

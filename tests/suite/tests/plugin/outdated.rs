@@ -268,7 +268,9 @@ async fn a_password_that_the_proxy_refuses_is_sent_once(
     let ran = cli.variable("HTTPS_PROXY", &proxy).run().await;
 
     assert_eq!(laptop.proxy.refusals(), 1, "{ran:?}");
-    ensure!(ran.stderr.contains("the proxy localhost has refused the password"), "{ran:?}");
+    let warning = format!("the proxy localhost has refused the password for {host}. Either");
+    ensure!(ran.stderr.contains(&warning), "{ran:?}");
+    ensure!(ran.stderr.contains("is wrong, or the proxy denies that host"), "{ran:?}");
     ensure!(!ran.stderr.contains("NO_PROXY") && !ran.stderr.contains("stale"), "{ran:?}");
     Ok(())
 }

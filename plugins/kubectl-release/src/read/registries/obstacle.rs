@@ -23,7 +23,10 @@ pub enum Obstacle {
         registry: String,
     },
     UnknownAuthority,
-    RefusedProxyPassword,
+    /// The proxy has answered 407 for this host, which has no port.
+    RefusedProxyPassword {
+        host: String,
+    },
     /// The registry allows no more pulls for a long time.
     UsedUpPulls {
         registry: String,
@@ -70,7 +73,9 @@ impl Obstacle {
                     _ => foreign(&host, *kind == RequestKind::Token),
                 })
             }
-            RegistryError::ProxyRefusedPassword(_) => Some(Self::RefusedProxyPassword),
+            RegistryError::ProxyRefusedPassword(refusal) => {
+                Some(Self::RefusedProxyPassword { host: refusal.host.clone() })
+            }
             RegistryError::Throttled { is_anonymous, .. } if are_pulls_used_up(error) => {
                 let registry = image.registry().to_owned();
                 Some(Self::UsedUpPulls { registry, is_anonymous: *is_anonymous })
@@ -108,6 +113,7 @@ pub(super) fn describe(error: &RegistryError) -> String {
         RegistryError::Throttled { host, .. } => {
             format!("{host} limits the rate; try again later, or allow more time with --timeout")
         }
+        RegistryError::ProxyRefusedPassword(refusal) => format!("{refusal} for {}", refusal.host),
         // The innermost cause is the one that a person can act on.
         RegistryError::Transport { host, source, .. } => {
             let causes = std::iter::successors(Some(source as &dyn std::error::Error), |cause| {

@@ -54,9 +54,9 @@ fn describe(obstacle: &Obstacle, proxy: Option<&Proxy>) -> Option<String> {
             is that of your registry or proxy, name its file with --registry-ca-file. Docker's \
             folder certs.d is not read"
             .to_owned(),
-        Obstacle::RefusedProxyPassword => format!(
-            "warning: the proxy {:?} has refused the password, so it was not sent again. Correct \
-             it in HTTPS_PROXY and HTTP_PROXY",
+        Obstacle::RefusedProxyPassword { host } => format!(
+            "warning: the proxy {:?} has refused the password for {host}. Either the password in \
+             HTTPS_PROXY or HTTP_PROXY is wrong, or the proxy denies that host",
             proxy?
         ),
         Obstacle::UsedUpPulls { registry, is_anonymous: true } => format!(
