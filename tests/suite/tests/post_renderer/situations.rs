@@ -96,8 +96,8 @@ const UPDATE_AGAIN: Step = In(
 // Belay follows the workload, and Helm took the image back. The live image is kept.
 #[case::followed_helm(Helm3, &[
     INSTALL, UPDATE,
-    In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Like(ClientSide), Forget("upgrade --set lag=8"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("first-upgrade")]),
-    In(&[ServerSide], &[Forget("upgrade --set lag=8 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("first-upgrade")]),
+    In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Like(ClientSide), Forget("upgrade --set lag=8"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
+    In(&[ServerSide], &[Forget("upgrade --set lag=8 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
     Run("upgrade --set image.tag=1.9.0"), Decides(Web, "preserve"), Says("overridden"),
     Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]), Server(&[Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
 ])]
@@ -198,11 +198,11 @@ const UPDATE_AGAIN: Step = In(
 // The first upgrade with belay fails late, and Helm rolls back to a revision without belay.
 #[case::atomic_first(ServerSide, &[
     INSTALL, UPDATE,
-    In(&[Helm3], &[Run("upgrade --set lag=9,bad=true --atomic"), Refused("release web failed, and has been rolled back due to atomic being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback")]),
+    In(&[Helm3], &[Run("upgrade --set lag=9,bad=true --atomic"), Refused("release web failed, and has been rolled back due to atomic being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("undo-an-upgrade")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("upgrade --set lag=9,bad=true --rollback-on-failure")]),
-    In(&[ClientSide, Helm3ThenHelm4], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback")]),
-    In(&[ServerSide], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "strip"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Record("3 deployed"), Guide("automatic-rollback"), UPDATE]),
-    In(&[Migrated], &[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("Add --force-conflicts"), Guide("automatic-rollback")]),
+    In(&[ClientSide, Helm3ThenHelm4], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("undo-an-upgrade")]),
+    In(&[ServerSide], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "strip"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Record("3 deployed"), Guide("undo-an-upgrade"), UPDATE]),
+    In(&[Migrated], &[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("Add --force-conflicts"), Guide("undo-an-upgrade")]),
     Client(&[Operator(Web, "1.1.0")]),
     Run("upgrade --set lag=10"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
@@ -212,8 +212,8 @@ const UPDATE_AGAIN: Step = In(
 #[case::atomic_forgotten(Helm3, &[
     INSTALL, UPDATE,
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]),
-    In(&[Helm3], &[Forget("upgrade --set lag=9 --atomic"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("first-upgrade")]),
-    In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Forget("upgrade --set lag=9 --rollback-on-failure"), Guide("first-upgrade")]),
+    In(&[Helm3], &[Forget("upgrade --set lag=9 --atomic"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
+    In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Forget("upgrade --set lag=9 --rollback-on-failure"), Guide("if-you-forget-the-post-renderer")]),
     In(&[ClientSide, Helm3ThenHelm4], &[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
     Server(&[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Image(Web, "1.1.0 by belay-operator/A, stored none"), Record("4 deployed")]),
 ])]
@@ -239,9 +239,9 @@ const UPDATE_AGAIN: Step = In(
 #[case::atomic_moved(ServerSide, &[
     INSTALL, UPDATE,
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]), Operator(Web, "1.2.0"),
-    In(&[Helm3], &[Run("upgrade --set lag=9,bad=true --atomic"), Refused("release web failed, and has been rolled back due to atomic being set"), Decides(Web, "preserve"), Image(Web, "1.1.0 by helm/U, stored 1.1.0"), Record("4 deployed"), Guide("automatic-rollback")]),
+    In(&[Helm3], &[Run("upgrade --set lag=9,bad=true --atomic"), Refused("release web failed, and has been rolled back due to atomic being set"), Decides(Web, "preserve"), Image(Web, "1.1.0 by helm/U, stored 1.1.0"), Record("4 deployed"), Guide("undo-an-upgrade")]),
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("upgrade --set lag=9,bad=true --rollback-on-failure"), Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Record("4 deployed")]),
-    In(&[ClientSide, Helm3ThenHelm4], &[Decides(Web, "preserve"), Image(Web, "1.1.0 by helm/U, stored 1.1.0"), Guide("automatic-rollback")]),
+    In(&[ClientSide, Helm3ThenHelm4], &[Decides(Web, "preserve"), Image(Web, "1.1.0 by helm/U, stored 1.1.0"), Guide("undo-an-upgrade")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.2.0 by belay-operator/A, stored none")]),
 ])]
 // Rollback, which runs no post-renderer, to a revision from before belay.
@@ -319,14 +319,14 @@ const UPDATE_AGAIN: Step = In(
     Run("install --set lag=3"), Decides(Web, "pass"), UPDATE,
     Run("upgrade --reuse-values"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
-    Forget("upgrade --reuse-values"), Guide("first-upgrade"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
+    Forget("upgrade --reuse-values"), Guide("if-you-forget-the-post-renderer"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
     In(&[ServerSide], &[Refused(r#"conflict with "helm""#)]), In(&[Migrated], &[Refused(r#"conflict with "belay-operator""#)]),
     Server(&[Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed")]),
 ])]
 // One upgrade without belay, and how it is put right.
 #[case::flag_forgotten(ServerSide, &[
     INSTALL, UPDATE,
-    Forget("upgrade --set lag=9"), Guide("first-upgrade"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
+    Forget("upgrade --set lag=9"), Guide("if-you-forget-the-post-renderer"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
     Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("2 failed")]),
     UPDATE,
     Run("upgrade --set lag=9"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
@@ -391,7 +391,7 @@ const UPDATE_AGAIN: Step = In(
 #[case::rollback_after_conflict(Helm3, &[
     INSTALL, UPDATE,
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]), Operator(Web, "1.2.0"),
-    Forget("upgrade --set lag=9"), Guide("first-upgrade"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
+    Forget("upgrade --set lag=9"), Guide("if-you-forget-the-post-renderer"), Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
     Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.2.0 by belay-operator/A, stored 1.0.0"), Record("3 failed")]),
     Run("rollback 2"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0"), Guide("rollback")]),
     Server(&[Image(Web, "1.2.0 by belay-operator/A, stored none")]),
@@ -401,8 +401,8 @@ const UPDATE_AGAIN: Step = In(
 #[case::rollback_after_takeover(ServerSide, &[
     INSTALL, UPDATE,
     Run("upgrade"), Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]),
-    Client(&[Forget("upgrade --set lag=9"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("first-upgrade")]),
-    Server(&[Forget("upgrade --set lag=9 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("first-upgrade")]),
+    Client(&[Forget("upgrade --set lag=9"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
+    Server(&[Forget("upgrade --set lag=9 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
     Run("rollback 2"), Guide("rollback"), Client(&[Image(Web, "1.1.0 by helm/U, stored 1.1.0")]),
     In(&[Migrated], &[Refused("spec.template.spec.containers[0].image: Required value"), Image(Web, "1.0.0 by helm/A, stored none"), Record("4 failed")]),
     In(&[ServerSide], &[Image(Web, "1.0.0 by nobody, stored none")]),
