@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{
     ReleaseTarget, Rollback,
-    conditions::find,
+    conditions::{find, find_true},
     reasons::SucceededReason,
     target::{Attention, CandidateStatus, TargetStatus, UpdateStep},
 };
@@ -35,7 +35,7 @@ impl<'a> TargetSeries<'a> {
         let status = target.status.as_ref()?;
         let name = target.metadata.name.as_deref()?;
         let version = status.current.as_ref().and_then(|current| current.tag.as_deref());
-        let stalled = find(&status.conditions, "Stalled").filter(|stall| stall.status == "True");
+        let stalled = find_true(&status.conditions, "Stalled");
         let next = next_candidate(status);
 
         Some(Self {

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use belay_adapters::cluster::RequestError;
 use belay_api::{
     Release, Rollback,
-    conditions::{AVAILABLE, find},
+    conditions::{AVAILABLE, find, is_true},
     release::ReleaseStatus,
 };
 use belay_connect::error_chain;
@@ -87,7 +87,7 @@ fn is_new_verdict(stored: &ReleaseStatus, planned: &ReleaseStatus) -> bool {
 
 /// Whether the condition `Available` is true. Returns `None` if the status has no such condition.
 fn is_available(status: &ReleaseStatus) -> Option<bool> {
-    find(&status.conditions, AVAILABLE).map(|condition| condition.status == "True")
+    find(&status.conditions, AVAILABLE).map(is_true)
 }
 
 fn release_in<'s>(snapshot: &'s Snapshot, name: &str) -> Option<&'s Arc<Release>> {

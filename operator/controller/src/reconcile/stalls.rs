@@ -1,7 +1,7 @@
 //! The events for a target that stalls or resumes.
 
 use belay_api::{
-    conditions::find,
+    conditions::find_true,
     target::{EventReason, StalledReason, TargetStatus},
 };
 use belay_engine::plan::PlannedEvent;
@@ -26,7 +26,7 @@ pub(super) fn stall_events(old: Option<&TargetStatus>, new: &TargetStatus) -> Ve
 
 /// Returns the condition `Stalled`, if it is true.
 fn stall(status: &TargetStatus) -> Option<&Condition> {
-    find(&status.conditions, "Stalled").filter(|condition| condition.status == "True")
+    find_true(&status.conditions, "Stalled")
 }
 
 #[cfg(test)]

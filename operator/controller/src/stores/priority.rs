@@ -1,7 +1,10 @@
 //! Decides how urgent a target's reconcile is, so that a rollback never waits behind routine work.
 
 use belay_api::{
-    AnnotationPrefix, annotations::AnnotationKey, conditions::find, reasons::TargetReadyReason,
+    AnnotationPrefix,
+    annotations::AnnotationKey,
+    conditions::{find, find_true},
+    reasons::TargetReadyReason,
 };
 use belay_engine::history::has_ended;
 
@@ -27,8 +30,7 @@ impl Contents {
         let Some(release_target) = self.release_targets.get(target) else { return false };
         let Some(status) = &release_target.status else { return false };
 
-        let is_progressing = find(&status.conditions, "Progressing")
-            .is_some_and(|progressing| progressing.status == "True");
+        let is_progressing = find_true(&status.conditions, "Progressing").is_some();
         let has_failed = find(&status.conditions, "Ready")
             .is_some_and(|ready| ready.reason.parse().ok() == Some(TargetReadyReason::Failed));
 

@@ -71,6 +71,17 @@ fn the_oldest_releases_beyond_the_limit_are_deleted(
 }
 
 #[test]
+fn a_release_that_a_finalizer_keeps_is_not_deleted_again() {
+    let mut case = many(5);
+    case.limit_releases("3");
+    let oldest = std::sync::Arc::make_mut(&mut case.releases()[0]);
+    assert_eq!(oldest.metadata.name, Some(name_of(&tag(0))));
+    oldest.metadata.deletion_timestamp = Some(Time(at(0)));
+
+    assert_eq!(deleted(&case.reconcile_until_idle()), [name_of(&tag(1))]);
+}
+
+#[test]
 fn the_age_of_a_release_counts_from_its_last_activation() {
     let mut case = many(4);
     case.has_run(&tag(0), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Healthy));

@@ -1,5 +1,6 @@
 //! Reads a ScaledObject and its HPA from the API server, bypassing the cache.
 
+use belay_api::conditions::ConditionStatus;
 use belay_engine::observed::{HpaFacts, Scaler, ScalerFacts};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{
@@ -93,7 +94,9 @@ impl ScalerReader {
         let is_paused = conditions
             .into_iter()
             .flatten()
-            .any(|condition| condition["type"] == "Paused" && condition["status"] == "True");
+            .filter(|condition| condition["type"] == "Paused")
+            .filter_map(|paused| paused["status"].as_str())
+            .any(|status| ConditionStatus::from_text(status) == ConditionStatus::True);
 
         ScalerFacts {
             name: metadata.name.clone().unwrap_or_default(),

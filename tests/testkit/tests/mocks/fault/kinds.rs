@@ -221,7 +221,7 @@ async fn a_hanging_call_ends_with_the_callers_own_timeout() {
 #[tokio::test(start_paused = true)]
 async fn a_held_answer_arrives_when_it_is_released() {
     let plan = FaultPlan::new();
-    let hold = belay_testkit::fault::Hold::default();
+    let hold = fault::Hold::default();
     plan.inject(Calls::any(), Nth::Every, Fault::HoldAfter(hold.clone()));
     let fake = Fake::default();
     assert!(!hold.is_holding());
