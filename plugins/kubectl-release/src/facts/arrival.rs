@@ -9,6 +9,7 @@
 
 use belay_api::{
     AnnotationPrefix, Release,
+    conditions::ConditionStatus,
     reasons::TargetReadyReason,
     target::{Note, StalledReason},
 };
@@ -211,7 +212,10 @@ fn template_changed(
 }
 
 fn time_of_verdict(release: &Release) -> Option<Timestamp> {
-    let healthy = condition(release, "Healthy").filter(|healthy| healthy.status != "Unknown")?;
+    let healthy = condition(release, "Healthy")?;
+    if ConditionStatus::of(healthy) == ConditionStatus::Unknown {
+        return None;
+    }
     Some(healthy.last_transition_time.0)
 }
 

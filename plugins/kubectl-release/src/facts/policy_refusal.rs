@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use belay_api::target::{StalledReason, TargetStatus};
-use belay_engine::stored::reports_lack_of_permission;
+use belay_engine::notes::is_refused_by_rbac_or_belay;
 use tokio::time::Instant;
 
 use super::summary::TargetSummary;
@@ -18,7 +18,7 @@ const REFUSAL_GRACE: Duration = Duration::from_mins(2);
 /// rules does not count, because it ends only if a person acts.
 pub fn is_refused_by_policy(status: &TargetStatus) -> bool {
     let stall = TargetSummary::from_status(Some(status)).stalled.and_then(|stall| stall.reason);
-    stall == Some(StalledReason::ApplyRefused) && !reports_lack_of_permission(status)
+    stall == Some(StalledReason::ApplyRefused) && !is_refused_by_rbac_or_belay(status)
 }
 
 /// Remembers when a wait first saw a policy's refusal. The stall's own time does not count,
@@ -32,5 +32,39 @@ impl RefusalTimer {
     /// Records that the wait sees a refusal `now`, and tells whether it must give up.
     pub fn has_run_out(&mut self, now: Instant) -> bool {
         now - *self.first_seen.get_or_insert(now) >= REFUSAL_GRACE
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_engine::stored::LACKS_PERMISSION;
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    #[rstest]
+    #[case::a_policy("ApplyRefused", "unsigned", None, true)]
+    #[case::rbac("ApplyRefused", "", Some("PermissionMissing"), false)]
+    #[case::belays_own_rule("ApplyRefused", "", Some("RefusedByBelay"), false)]
+    #[case::rbac_under_an_operator_without_notes("ApplyRefused", LACKS_PERMISSION, None, false)]
+    #[case::another_stall("FieldConflict", "", None, false)]
+    fn only_a_policys_refusal_may_end_by_itself(
+        #[case] stall: &str,
+        #[case] message: &str,
+        #[case] note: Option<&str>,
+        #[case] expected: bool,
+    ) {
+        let condition = |kind: &str, reason: &str| {
+            json!({
+                "type": kind, "status": "True", "reason": reason, "message": message,
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })
+        };
+        let mut conditions = vec![condition("Ready", "Stalled"), condition("Stalled", stall)];
+        conditions.extend(note.map(|note| condition(note, note)));
+        let status = serde_json::from_value(json!({ "conditions": conditions })).unwrap();
+
+        assert_eq!(is_refused_by_policy(&status), expected);
     }
 }
