@@ -11,11 +11,13 @@ use belay_api::{
     Release, Rollback,
     conditions::{AVAILABLE, find, is_true},
     release::ReleaseStatus,
+    target::Note,
 };
 use belay_connect::error_chain;
 use belay_engine::{
     history,
     migration::JobWrite,
+    notes::has_note,
     observed::Observed,
     plan::{Plan, Step},
 };
@@ -49,7 +51,11 @@ impl<'s> RequiredReads<'s> {
 
     /// Returns the reads that the plan's step needs, or `None` if it may rest on the stores.
     fn for_plan(plan: &'s Plan, snapshot: &Snapshot) -> Option<Self> {
-        match plan.step.as_ref()? {
+        let Some(step) = &plan.step else {
+            return begins_or_ends_outage(plan, snapshot).then_some(Self::FOR_VERDICT);
+        };
+
+        match step {
             Step::ReleaseStatus { name, status, .. } => {
                 let stored = release_in(snapshot, name)?.status.as_ref()?;
                 if is_new_verdict(stored, status) { Some(Self::FOR_VERDICT) } else { None }
@@ -71,6 +77,14 @@ impl<'s> RequiredReads<'s> {
             _ => None,
         }
     }
+}
+
+/// Whether the plan's status would send an alarm or an all-clear.
+fn begins_or_ends_outage(plan: &Plan, snapshot: &Snapshot) -> bool {
+    let (Some(stored), Some(planned)) = (snapshot.stored_status(), &plan.status) else {
+        return false;
+    };
+    has_note(&stored.conditions, Note::Outage) != has_note(&planned.conditions, Note::Outage)
 }
 
 /// Whether the planned status gives a new verdict. A change of `Available` counts too, because a

@@ -5,9 +5,10 @@ use std::time::Duration;
 use belay_adapters::cluster::{ErrorClass, WriteScope, workload_reference};
 use belay_api::{
     conditions::find,
-    target::{EventReason, TargetStatus},
+    target::{EventReason, Note, TargetStatus},
 };
 use belay_engine::{
+    notes::has_note,
     observed::{PipelineFacts, WorkloadFacts},
     plan::{Plan, PlannedEvent, StatusMessages, Step},
 };
@@ -274,12 +275,14 @@ fn find_reference<K: Resource<DynamicType = ()>>(
         .map(|object| object.object_ref(&()))
 }
 
-/// Whether the status must be written without waiting for the source: it has a new stall, another
-/// operator instance or another running version.
+/// Whether the status must be written without waiting for the source: it has a new stall or outage,
+/// another operator instance or another running version.
 fn is_urgent(old: &TargetStatus, new: &TargetStatus) -> bool {
     let old_stall = find(&old.conditions, "Stalled").map(|stall| &stall.reason);
     let new_stall = find(&new.conditions, "Stalled").map(|stall| &stall.reason);
     let is_newly_stalled = new_stall.is_some() && new_stall != old_stall;
+    let is_newly_down =
+        has_note(&new.conditions, Note::Outage) && !has_note(&old.conditions, Note::Outage);
 
-    is_newly_stalled || old.instance != new.instance || old.current != new.current
+    is_newly_stalled || is_newly_down || old.instance != new.instance || old.current != new.current
 }
