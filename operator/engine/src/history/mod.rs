@@ -6,6 +6,7 @@
 
 mod causes;
 mod evidence;
+mod outage;
 mod release;
 mod rollback;
 
@@ -21,7 +22,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-pub use self::{causes::*, evidence::*, release::*, rollback::*};
+pub use self::{causes::*, evidence::*, outage::*, release::*, rollback::*};
 use crate::{annotations::annotation, settings::Settings};
 
 /// The Releases and Rollbacks of one target, whether Belay or a pipeline deploys it.

@@ -9,7 +9,7 @@ use belay_api::{Duration, NamedValue as _, target::Gate};
 use jiff::Timestamp;
 
 use super::{Event, EventKind, Outlook, chat::Turn};
-use crate::{advice::reminder_after, commits, judge::EXITS_WITH_0, text};
+use crate::{commits, text};
 
 /// The longest value that is shown. It is longer than any command that an event suggests.
 const MAX_FIELD: usize = 1_000;
@@ -67,7 +67,7 @@ impl Line {
             Some(advice) => format!("Next: {advice}. Details: {command}"),
             None => format!("Next: {command}"),
         });
-        sentences.extend(reminder_after(&event.next).map(str::to_owned));
+        sentences.extend(event.situation.reminder.map(str::to_owned));
         Self { text: sentences.join(". "), release_notes: event.release_notes.clone() }
     }
 
@@ -168,7 +168,7 @@ fn describe_event(event: &Event) -> String {
 
     match event.kind {
         EventKind::Failed => format!("failed to update{from_to}"),
-        EventKind::Crashing if event.cause.iter().any(|cause| cause.contains(EXITS_WITH_0)) => {
+        EventKind::Crashing if event.situation.exits_with_0 => {
             format!("keeps exiting in its update{from_to}")
         }
         EventKind::Crashing => format!("keeps crashing in its update{from_to}"),

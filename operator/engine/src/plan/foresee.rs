@@ -7,7 +7,7 @@ use belay_api::{Release, annotations::Mode, reasons::Rejection};
 use jiff::Timestamp;
 
 use super::{
-    decide,
+    Rollout, availability, decide,
     deploy::{self, Choice},
     findings::{ClosedGate, Findings},
     record,
@@ -110,7 +110,7 @@ pub fn foresee_update(
     };
 
     // Only the state of the rollout is needed. What the stage would write or report is dropped.
-    let (rollout, _) = record::record(&target, &mut Findings::default());
+    let rollout = state_of_rollout(&target);
     decide::gate_after_selection(&target, &rollout, &candidate)
 }
 
@@ -134,13 +134,21 @@ pub fn foresee_deploy(
 ) -> Result<DeployForecast, Refusal> {
     let target =
         Target::new(observed, settings, now).map_err(|why| Refusal::other(why.to_string()))?;
-    let (rollout, _) = record::record(&target, &mut Findings::default());
+    let rollout = state_of_rollout(&target);
     let is_new = target.active.is_none() && !target.workload.rollout.is_settled();
     let first_rollout = is_new.then_some("the workload's rollout must first finish or fail");
     Ok(DeployForecast {
         choice: Choice::new(&target, typed)?,
         wait: decide::why_in_flight(&target, &rollout).or(first_rollout),
     })
+}
+
+/// What the stage `record` would find.
+fn state_of_rollout(target: &Target<'_>) -> Rollout {
+    let mut findings = Findings::default();
+    let assessment = availability::assess(target, &mut findings);
+    let (rollout, _) = record::record(target, &assessment, &mut findings);
+    rollout
 }
 
 /// Whether Helm may deploy a version, as far as the operator's records tell.

@@ -9,6 +9,7 @@
 
 mod admit;
 mod approval;
+mod availability;
 mod common;
 mod decide;
 mod deploy;
@@ -21,6 +22,7 @@ mod hold_log;
 mod maintain;
 mod migration;
 mod new_release;
+mod outage;
 mod output;
 mod pause;
 mod pipeline;
@@ -41,6 +43,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use belay_api::annotations::Mode;
 use jiff::Timestamp;
 
+pub(crate) use self::healthy_template::with_described_change;
 pub use self::{
     admit::unfollow,
     common::{
@@ -61,6 +64,7 @@ pub use self::{
     target_view::NoTarget,
 };
 use self::{
+    availability::Assessment,
     findings::{Findings, Stall},
     output::{PodHealth, Rollout, StageOutcome},
     source::rebuild,
@@ -91,12 +95,23 @@ fn plan_target(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan
     // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
-    if let Some(why) = target.why_read_only() {
-        return read_only::plan(&target, &why);
+
+    // An outage must get its all-clear even if none of the stages may run any more.
+    let mut findings = Findings::default();
+    let assessment = availability::assess(&target, &mut findings);
+    if let Some(plan) = outage::note_first(&target, &assessment.availability) {
+        return plan;
+    }
+    outage::note(&assessment.availability, &mut findings);
+    if let Some(step) = record::record_recovery(&target, &assessment.availability) {
+        return report::report(&target, &Rollout::default(), StageOutcome::Write(step), findings);
     }
 
-    let mut findings = Findings::default();
-    let (rollout, outcome) = run_stages(&target, &mut findings);
+    if let Some(why) = target.why_read_only() {
+        return read_only::plan(&target, &why, findings);
+    }
+
+    let (rollout, outcome) = run_stages(&target, &assessment, &mut findings);
     let outcome = match outcome {
         StageOutcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
         outcome => outcome,
@@ -137,7 +152,11 @@ fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
 
 /// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write. Returns
 /// the state of the active Release as `record` has found it, and how the last stage ended.
-fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOutcome) {
+fn run_stages(
+    target: &Target<'_>,
+    assessment: &Assessment,
+    findings: &mut Findings,
+) -> (Rollout, StageOutcome) {
     if let Some(message) = admit::describe_shared_scaled_object(target) {
         findings.stall(Stall::ScaledObjectShared, message);
         return (Rollout::default(), StageOutcome::Idle);
@@ -151,7 +170,7 @@ fn run_stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, StageOu
     if let Some(step) = way_back::record(target, findings) {
         return (Rollout::default(), StageOutcome::Write(step));
     }
-    let (rollout, step) = record::record(target, findings);
+    let (rollout, step) = record::record(target, assessment, findings);
     if let Some(step) = step {
         return (rollout, StageOutcome::Write(step));
     }

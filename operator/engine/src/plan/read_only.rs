@@ -27,8 +27,7 @@ use crate::{
 };
 
 /// `why` names the value and the entry that it lacks.
-pub(super) fn plan(target: &Target<'_>, why: &str) -> Plan {
-    let mut findings = Findings::default();
+pub(super) fn plan(target: &Target<'_>, why: &str, mut findings: Findings) -> Plan {
     decide::preview(target, &mut findings);
     findings.note(Note::NamespaceNotListed, Message { advice: how_to_leave(target), ..why.into() });
     if let Some(message) = describe_leftovers(target, why, &mut findings) {

@@ -15,6 +15,7 @@
 
 mod accidents;
 mod actors;
+mod alarms;
 mod chat;
 mod commits;
 #[path = "../common/containers.rs"]
@@ -116,6 +117,8 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "step ClaimPause",
     "step CreateRollback",
     "step DropPause",
+    "told Available",
+    "told Unavailable",
 ];
 
 /// Further situations that a run of `MANY_SEQUENCES` sequences must reach.

@@ -179,10 +179,14 @@ impl Namespace {
         let member = &mut self.members[index];
         let started = self.jobs.started.len();
         let generation = member.deployment.generation;
+        let before = member.before_status_write(&plan);
         std::mem::swap(&mut self.jobs, &mut member.jobs);
         let effects = member.carry_out(&plan, crash);
         std::mem::swap(&mut self.jobs, &mut member.jobs);
         let effects = effects?;
+        if let Some(before) = before {
+            member.check_alarms(&before, &plan)?;
+        }
         if self.is_crashing && effects.wrote && member.observed.refused_apply.is_none() {
             member.forget_memory();
         }

@@ -6,8 +6,8 @@
 use belay_api::{Duration, conditions::AVAILABLE};
 use belay_engine::{
     history::{condition, is_healthy, open_activation},
+    notes::policy_waits,
     plan::{Plan, Step, plan},
-    stored::POLICY_WAITS,
 };
 use serde_json::{from_value, json};
 
@@ -44,12 +44,7 @@ impl World {
         observed.automation.policies.push(from_value(policy).unwrap());
 
         match plan(&observed, &self.settings, at(self.now)).step {
-            Some(Step::PolicyStatus { status, .. })
-                if status
-                    .conditions
-                    .iter()
-                    .any(|blocked| blocked.message.contains(POLICY_WAITS)) =>
-            {
+            Some(Step::PolicyStatus { status, .. }) if policy_waits(&status.conditions) => {
                 if self.now >= first + HOUR {
                     return Err(format!("a policy still waits after {} s", self.now - first));
                 }

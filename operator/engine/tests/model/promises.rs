@@ -678,6 +678,7 @@ impl Namespace {
             return Ok(());
         }
         self.check_truth_at_rest(index)?;
+        member.check_last_alarm()?;
 
         let version = number_of(member.image());
         let is_ready = member.condition("Ready").is_some_and(|(status, _)| status == "True");

@@ -22,6 +22,7 @@ use belay_engine::{
 };
 
 use crate::{
+    alarms::Heard,
     kubelet::{Pod, WRONG_SETTING},
     namespace::Namespace,
     policy::Outages,
@@ -54,6 +55,7 @@ pub(crate) struct Truth {
     /// Whether the operator has seen a pod in a crash loop that still goes on.
     has_seen_crash_loop: bool,
     pub(crate) outages: Outages,
+    pub(crate) heard: Heard,
 }
 
 impl World {

@@ -2,16 +2,22 @@
 
 use belay_api::{annotations::AnnotationKey, conditions::find};
 use belay_engine::{
-    judge::Availability,
+    history::{condition, open_activation},
+    judge::{Availability, PodFacts},
+    notification::EventKind,
     observed::{Fact, WorkloadFacts},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use rstest::rstest;
-use serde_json::{from_value, json};
+use serde_json::{Value, from_value, json};
 
 use crate::{
-    case::{Case, DAY, HOUR, at, image},
+    case::{Case, DAY, Fate, HOUR, START, at, image},
     news::{brief, news},
 };
+
+/// How the names of the pods begin that `set_available` adds.
+const SERVING: &str = "web-serving-";
 
 impl Case {
     pub(crate) fn set_available(&mut self, available: bool) {
@@ -19,6 +25,30 @@ impl Case {
         let rollout = &mut self.workload().rollout;
         rollout.available = if available { rollout.desired_replicas } else { 0 };
         rollout.availability = Some(Availability { available, since });
+
+        let replicas = rollout.available;
+        let created = at(self.now);
+        if let Fact::Known { value: pods, .. } = &mut self.observed.pods {
+            pods.retain(|pod| !pod.name.starts_with(SERVING));
+            pods.extend((0..replicas).map(|number| PodFacts {
+                name: format!("{SERVING}{number}"),
+                is_new: true,
+                created,
+                ready: true,
+                ready_changed: since,
+                ..PodFacts::default()
+            }));
+        }
+    }
+
+    fn show_pods(&mut self, pods: &Value) {
+        self.observed.pods = Fact::known(from_value(pods.clone()).unwrap(), at(self.now));
+    }
+
+    fn available_condition(&mut self) -> Condition {
+        let mut releases = self.releases().iter();
+        let active = releases.find(|release| open_activation(release).is_some()).unwrap();
+        condition(active, "Available").unwrap().clone()
     }
 
     pub(crate) fn ready(&mut self) -> String {
@@ -26,7 +56,7 @@ impl Case {
         format!("{}/{}", ready.status, ready.reason)
     }
 
-    pub(crate) fn add_policy(&mut self, trigger: &serde_json::Value) {
+    pub(crate) fn add_policy(&mut self, trigger: &Value) {
         let policy = json!({
             "metadata": { "name": "web", "creationTimestamp": at(self.now) },
             "spec": { "targetName": "web", "enabled": true, "trigger": trigger },
@@ -39,7 +69,7 @@ fn baked() -> Case {
     Case::moved(DAY, Some(DAY))
 }
 
-pub(crate) fn on_unavailable() -> serde_json::Value {
+pub(crate) fn on_unavailable() -> Value {
     json!({ "conditionType": "Available", "conditionStatus": "False" })
 }
 
@@ -132,7 +162,7 @@ fn a_newer_release_rolls_out_to_an_unavailable_workload() {
 #[case::on_availability(on_unavailable(), "1.0.0")]
 #[case::default_trigger(json!({}), "1.1.0")]
 fn an_unavailable_workload_is_rolled_back_only_by_a_policy_that_asks_for_it(
-    #[case] trigger: serde_json::Value,
+    #[case] trigger: Value,
     #[case] expected: &str,
 ) {
     let mut case = baked();
@@ -259,4 +289,219 @@ fn a_pod_on_a_lost_node_is_no_rollout_with_recreate() {
     case.observed.pods = Fact::known(vec![from_value(pod).unwrap()], at(case.now));
     case.set_available(false);
     assert_eq!(brief(&news(&mut case, 60)), ["Unavailable v1.0.0 v1.1.0"]);
+}
+
+/// An outage of a day-old 1.1.0 that has just had its alarm.
+fn down() -> Case {
+    let mut case = baked();
+    case.set_available(false);
+    assert_eq!(outage_news(&mut case, 60), ["Unavailable v1.0.0 v1.1.0"]);
+    case
+}
+
+fn outage_news(case: &mut Case, seconds: i64) -> Vec<String> {
+    let mut events = brief(&news(case, seconds));
+    events.retain(|event| event.starts_with("Unavailable") || event.starts_with("Available"));
+    events
+}
+
+fn pod(name: &str, since: i64, ready: bool, container: &Value) -> Value {
+    json!({
+        "name": name, "isNew": true, "created": at(0), "started": at(0), "ready": ready,
+        "readyChanged": at(since), "containers": [container],
+    })
+}
+
+fn killed(restarts: i32) -> Value {
+    json!({
+        "name": "app", "waiting": "CrashLoopBackOff", "restarts": restarts,
+        "exit": { "code": 137, "reason": "OOMKilled" },
+    })
+}
+
+#[test]
+fn the_alarm_comes_before_a_policys_rollback_and_the_all_clear_after_it() {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    case.set_available(false);
+    let events = brief(&news(&mut case, 60));
+    assert_eq!(events[0], "Unavailable v1.0.0 v1.1.0");
+    assert_eq!(case.live(), image("1.0.0"));
+
+    case.set_available(true);
+    assert_eq!(outage_news(&mut case, HOUR), ["Available v1.1.0 v1.0.0"]);
+}
+
+#[rstest]
+#[case::an_update(|case: &mut Case| case.publish("v1.1.1"), "Available v1.1.0 v1.1.1")]
+#[case::a_repair(|case: &mut Case| case.write("helm", false, &image("1.0.0")), "Available v1.0.0 v1.1.0")]
+#[case::only_observing(|case: &mut Case| case.annotate(AnnotationKey::Mode, "observe"), "Available v1.0.0 v1.1.0")]
+#[case::a_lost_release_target(|case: &mut Case| case.observed.target = Fact::known(None, at(0)), "Available v1.0.0 v1.1.0")]
+fn an_outage_gets_one_all_clear_whatever_happens_meanwhile(
+    #[case] meanwhile: fn(&mut Case),
+    #[case] all_clear: &str,
+) {
+    let mut case = down();
+    meanwhile(&mut case);
+    assert_eq!(outage_news(&mut case, 300), [""; 0]);
+
+    case.set_available(true);
+    assert_eq!(outage_news(&mut case, 9), [""; 0]);
+    assert_eq!(outage_news(&mut case, 1), [all_clear]);
+    case.strip(AnnotationKey::Mode);
+    assert_eq!(outage_news(&mut case, HOUR), [""; 0]);
+    assert_eq!(case.ready(), "True/Ready");
+    assert!(!case.plan().watches_pods);
+}
+
+/// The workload reports enough available pods in each case. One of its two pods serves.
+#[rstest]
+#[case::both_serve(json!({}), true)]
+#[case::of_an_earlier_template(json!({ "isNew": false }), true)]
+#[case::unready(json!({ "ready": false }), false)]
+#[case::stopping(json!({ "deleting": true }), false)]
+#[case::between_two_crashes(
+    json!({ "containers": [{ "name": "app", "running": true, "restarts": 3, "started": at(START + 60) }] }),
+    false
+)]
+#[case::between_two_crashes_on_an_earlier_template(
+    json!({
+        "isNew": false,
+        "containers": [{ "name": "app", "running": true, "restarts": 3, "started": at(START + 60) }],
+    }),
+    false
+)]
+fn an_outage_ends_when_enough_pods_serve(#[case] second_pod: Value, #[case] ends: bool) {
+    let mut case = down();
+    case.set_available(true);
+    let serving = pod("web-1", case.now, true, &json!({ "name": "app", "running": true }));
+    let mut second = serving.clone();
+    second.as_object_mut().unwrap().extend(second_pod.as_object().unwrap().clone());
+    case.show_pods(&json!([serving, second]));
+
+    assert_eq!(outage_news(&mut case, 20).len(), usize::from(ends));
+    assert_eq!(case.plan().watches_pods, !ends);
+}
+
+#[test]
+fn an_outage_ends_at_zero_replicas() {
+    let mut case = down();
+    case.workload().rollout.desired_replicas = 0;
+    assert_eq!(outage_news(&mut case, 0), ["Available v1.0.0 v1.1.0"]);
+}
+
+#[test]
+fn an_outage_stays_as_it_is_while_the_pods_are_unknown() {
+    let mut case = down();
+    case.show_pods(&json!([pod("web-1", case.now, false, &killed(3))]));
+    case.work(5);
+    let status = case.status().clone();
+
+    case.observed.pods = Fact::Unknown { reason: "restarted".to_owned(), read: at(case.now) };
+    case.set_available(true);
+    assert_eq!(case.work(HOUR), []);
+    assert_eq!(*case.status(), status);
+    assert!(case.plan().watches_pods);
+}
+
+#[rstest]
+fn an_outage_that_an_earlier_belay_has_announced_gets_only_its_all_clear(
+    #[values(0, 600)] goes_on_for: i64,
+    #[values(false, true)] is_repaired: bool,
+) {
+    let mut case = down();
+    case.status().conditions.retain(|condition| condition.type_ != "Outage");
+    if is_repaired {
+        case.write("helm", false, &image("1.0.0"));
+    }
+    if goes_on_for > 0 {
+        assert_eq!(outage_news(&mut case, goes_on_for), [""; 0]);
+    }
+
+    case.set_available(true);
+    case.wait(60);
+    let events = outage_news(&mut case, HOUR);
+    assert!(matches!(&events[..], [only] if only.starts_with("Available")), "{events:?}");
+}
+
+#[test]
+fn the_alarm_and_the_release_quote_the_cause_and_change_only_with_it() {
+    let mut case = baked();
+    case.set_available(false);
+    case.show_pods(&json!([pod("web-1", case.now, false, &killed(3))]));
+    let alarm = news(&mut case, 60).remove(0);
+    assert_eq!(alarm.reason, "MinimumReplicasUnavailable");
+    assert!(alarm.cause.as_ref().unwrap().contains("OOMKilled"), "{alarm:?}");
+    let lost = case.available_condition();
+    assert_eq!(Some(&lost.message), alarm.cause.as_ref());
+
+    let status = case.status().clone();
+    case.show_pods(&json!([pod("web-1", case.now, false, &killed(9))]));
+    assert_eq!(case.work(HOUR), []);
+    assert_eq!(*case.status(), status);
+
+    let no_secret = json!({
+        "name": "app", "waiting": "CreateContainerConfigError",
+        "message": "secret \"login\" not found",
+    });
+    case.show_pods(&json!([pod("web-2", case.now, false, &no_secret)]));
+    assert_eq!(news(&mut case, HOUR), []);
+    let still_lost = case.available_condition();
+    assert!(still_lost.message.contains("secret \"login\" not found"), "{still_lost:?}");
+    assert!(case.message("Ready").contains("secret \"login\" not found"));
+    assert_eq!(still_lost.last_transition_time, lost.last_transition_time);
+}
+
+#[rstest]
+fn only_ended_pods_raise_an_alarm_on_which_no_policy_acts(#[values(true, false)] by_belay: bool) {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    case.fate = Fate::Hangs;
+    if by_belay {
+        case.publish("v1.2.0");
+        case.work(0);
+    }
+    let live = case.live();
+
+    case.hang();
+    case.set_available(false);
+    let rollout = &mut case.workload().rollout;
+    rollout.recreates = true;
+    rollout.replicas = 0;
+    rollout.updated = 0;
+    let ended = json!({
+        "name": "web-0", "isNew": false, "created": at(0), "ready": false, "disrupted": true,
+        "end": { "isOwnFault": true, "message": "Evicted" },
+    });
+    let stopping = json!({
+        "name": "web-1", "isNew": false, "created": at(0), "ready": false, "deleting": true,
+    });
+    case.show_pods(&json!([ended, stopping]));
+    assert_eq!(outage_news(&mut case, 120), [""; 0]);
+
+    case.show_pods(&json!([ended]));
+    assert_eq!(outage_news(&mut case, 59), [""; 0]);
+    let events = news(&mut case, 200);
+    assert_eq!(events.len(), 1, "{events:?}");
+    assert_eq!(events[0].kind, EventKind::Unavailable);
+    assert!(events[0].cause.as_ref().unwrap().contains("web-0"), "{events:?}");
+    assert_eq!((case.live(), case.rollbacks().len()), (live, 0));
+
+    case.complete();
+    case.set_available(true);
+    assert_eq!(outage_news(&mut case, 10).len(), 1);
+}
+
+#[test]
+fn a_failed_version_that_stays_and_serves_nothing_raises_an_alarm() {
+    let mut case = Case::new();
+    case.annotate(AnnotationKey::OnFailure, "stop");
+    case.fate = Fate::Hangs;
+    case.publish("v1.1.0");
+    assert_eq!(outage_news(&mut case, HOUR), [""; 0]);
+
+    case.set_available(false);
+    assert_eq!(outage_news(&mut case, HOUR), ["Unavailable v1.0.0 v1.1.0"]);
+    case.set_available(true);
+    assert_eq!(outage_news(&mut case, HOUR), ["Available v1.0.0 v1.1.0"]);
 }

@@ -242,10 +242,11 @@ fn an_outage_from_bad_values_gets_one_alarm_and_one_all_clear() {
         "name": "web-0", "isNew": false, "created": at(case.now), "ready": true,
         "containers": [{ "name": "app", "running": true, "restarts": 4, "started": at(case.now) }],
     });
+    case.set_available(true);
     let Fact::Known { value: pods, .. } = &mut case.observed.pods else { panic!() };
+    pods.retain(|pod| !pod.ready);
     pods.push(from_value(old).unwrap());
     case.workload().rollout.replicas = 2;
-    case.set_available(true);
     assert_eq!(play(&mut case, &[Wait(20), Down, Wait(200)]), []);
     assert_eq!(case.ready(), "Unknown/Progressing");
 
@@ -282,5 +283,8 @@ fn a_restart_under_an_earlier_belay_is_no_change() {
         .insert("belay.dev/healthy-template".to_owned(), r#"{"hash":"restarted"}"#.to_owned());
 
     play(&mut case, &[Wait(HOUR), Replicas(2), Down, Crash, Wait(5)]);
-    assert_eq!(case.message("Ready"), "v1.1.0 was healthy, but pod web-1 app keeps crashing");
+    assert_eq!(
+        case.message("Ready"),
+        "v1.1.0 was healthy, but pod web-1 app keeps crashing: exit code 1"
+    );
 }

@@ -11,7 +11,6 @@ use belay_engine::{
     Timestamp,
     advice::{Explanation, PUBLISH, Placeholders},
     driver::DeployState,
-    judge::Availability,
     migration::JobState,
     notification::{Event, EventKind},
     observed::{Fact, SourceAnswer},
@@ -139,8 +138,7 @@ fn a_failure_that_stays_in_place_stalls() {
 fn each_loss_of_availability_is_told_and_so_is_its_end() {
     let mut case = Case::moved(DAY, Some(DAY));
     for available in [false, true, false] {
-        let since = Some(at(case.now));
-        case.workload().rollout.availability = Some(Availability { available, since });
+        case.set_available(available);
         let kind = if available { "Available" } else { "Unavailable" };
         assert_eq!(brief(&news(&mut case, HOUR)), [format!("{kind} v1.0.0 v1.1.0")]);
     }

@@ -1,26 +1,28 @@
 //! The parts of a Release that all three programs read. A missing status reads as an empty one.
 
 use belay_api::{
-    Release,
-    conditions::{AVAILABLE, find},
+    NamedValue as _, Release,
+    conditions::{AVAILABLE, find, is_false},
     release::{Activation, ContainerImage, ReleaseStatus, Revision},
+    target::Note,
 };
 
-use crate::version::APPLICATION_REVISION;
+use crate::{legacy, version::APPLICATION_REVISION};
 
 /// The type of a revision that was recorded from the running image, because no published release
 /// matched that image.
 pub const FROM_IMAGE: &str = "container_image";
 
-/// Part of the message of a Release's `Available`. This is a stored format.
+/// Part of the message of a Release's `Available`. Earlier versions of Belay read it.
 pub const DURING_FOREIGN_ROLLOUT: &str = "during a rollout that Belay did not begin";
 
 /// Whether the version's own pods were unavailable. If only the pods of another tool's rollout have
 /// never come up, nothing speaks against the version.
 pub fn has_lost_availability(status: &ReleaseStatus) -> bool {
-    find(&status.conditions, AVAILABLE).is_some_and(|available| {
-        available.status == "False" && !available.message.contains(DURING_FOREIGN_ROLLOUT)
-    })
+    let Some(available) = find(&status.conditions, AVAILABLE) else { return false };
+    let is_foreign = find(&status.conditions, Note::LostInForeignRollout.as_str()).is_some()
+        || legacy::was_in_foreign_rollout(&available.message);
+    is_false(available) && !is_foreign
 }
 
 pub fn name(release: &Release) -> &str {

@@ -7,7 +7,10 @@ use belay_adapters::{
     notify::{NotifierSettings, Timing},
     registry::HostPolicy,
 };
-use belay_suite::operator::{Bed, Running, Wiring};
+use belay_suite::{
+    helms::{self, Major},
+    operator::{Bed, Running, Wiring, support::kubectl},
+};
 use belay_testkit::{
     fate::Fate,
     kubelet::{Kubelet, Pace},
@@ -131,6 +134,58 @@ async fn an_outage_and_a_request_for_approval_are_announced() -> Result<()> {
     webhook.heard(&bed, "target.available").await?;
     bed.release("v1.1.0").await?;
     webhook.heard(&bed, "release.available").await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn exhaustive_an_outage_that_helm_3_undoes_gets_one_alarm_and_one_all_clear() -> Result<()> {
+    let bed = Bed::new("notifyatomic").await?;
+    let webhook = Webhook::start()?;
+    let operator = Running::start(&bed, webhook.wiring()?)?;
+    let state = TempDir::new()?;
+    let helm = async |words: &str| {
+        let helm = helms::helm(bed.world.cluster, Major::Three, state.path()).await?;
+        let helm = helm.args(words.split(' ')).arg("web").arg(helms::suite("charts/outage"));
+        let repository = format!("--set=repository={}", bed.image("").trim_end_matches(':'));
+        let flags = ["--post-renderer=belay", "--disable-openapi-validation", &repository];
+        anyhow::Ok(helm.args(flags).args(["-n", &bed.namespace]).run().await?)
+    };
+
+    bed.push("1.0.0").await?;
+    let installed = helm("install").await?;
+    ensure!(installed.status.success(), "{installed:?}");
+    bed.wait_for_healthy("web", "1.0.0").await?;
+    bed.push("1.0.1").await?;
+    bed.wait_for_healthy("web", "1.0.1").await?;
+
+    // The upgrade's smoke test fails once the alarm has come.
+    let fail_the_hook = async {
+        let alarm = wait::until("the alarm", 3 * wait::SOON, || async {
+            let mut events = webhook.receiver.events().into_iter();
+            events.find(|event| event["type"] == "target.unavailable").ok_or("none".to_owned())
+        });
+        let alarm = alarm.await?;
+        let failed = r#"--patch={"status":{"phase":"Failed"}}"#;
+        kubectl(&bed, &["patch", "pod/smoke-test", "--subresource=status", "--type=merge", failed])
+            .await?;
+        anyhow::Ok(alarm)
+    };
+    let (upgraded, alarm) =
+        tokio::try_join!(helm("upgrade --atomic --set=fate=out-of-memory"), fail_the_hook)?;
+    ensure!(upgraded.stderr.contains("has been rolled back"), "{upgraded:?}");
+    let cause = alarm["cause"].to_string();
+    ensure!(cause.contains("OOMKilled") && cause.contains("template has changed"), "{alarm}");
+
+    // Helm has put 1.0.0 back, so the repair begins a new run of 1.0.1.
+    webhook.heard(&bed, "release.restored").await?;
+    assert_eq!(webhook.heard(&bed, "target.available").await?["to"], "1.0.1");
+    bed.push("1.0.2").await?;
+    bed.wait_for_healthy("web", "1.0.2").await?;
+
+    let mut kinds: Vec<_> =
+        webhook.receiver.events().iter().map(|event| event["type"].clone()).collect();
+    kinds.retain(|kind| kind == "target.unavailable" || kind == "target.available");
+    assert_eq!(kinds, ["target.unavailable", "target.available"]);
     operator.stop().await
 }
 

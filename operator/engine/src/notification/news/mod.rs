@@ -5,6 +5,7 @@
 
 mod helm_job;
 mod next_step;
+mod outage;
 mod release;
 mod rollback;
 mod situation;
@@ -18,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::{Event, EventKind, GithubSite};
 use crate::{
-    advice::advice_after_change,
+    advice::advice_for_change,
     annotations::annotation,
     deploy::Chosen,
     group::Group,
@@ -61,7 +62,6 @@ impl NotifiedTarget<'_> {
         to: Option<&str>,
         condition: &Condition,
     ) -> Event {
-        let advice = advice_after_change(&condition.message).filter(|_| !kind.is_good_news());
         let mut event = Event {
             kind,
             timestamp: self.now,
@@ -73,7 +73,7 @@ impl NotifiedTarget<'_> {
             to_label: self.release_of(to).and_then(label),
             reason: condition.reason.clone(),
             cause: if kind.is_good_news() { None } else { clip_cause(&condition.message) },
-            advice: advice.map(|advice| advice.template().to_owned()),
+            advice: None,
             next: self.command_for_details(kind),
             release_notes: None,
             chosen_by: self.chosen_by(kind, from, to),
@@ -173,6 +173,14 @@ impl NotifiedTarget<'_> {
     /// whose events were announced long ago.
     fn has_backup(&self, metadata: &ObjectMeta) -> bool {
         annotation(metadata, &self.settings.prefix, AnnotationKey::SavedStatus).is_some()
+    }
+}
+
+impl Event {
+    /// Advises undoing a change of the pod template, if these conditions report one.
+    fn with_advice_for_change(self, conditions: &[Condition]) -> Self {
+        let advice = advice_for_change(conditions).map(|advice| advice.template().to_owned());
+        Self { advice, ..self }
     }
 }
 

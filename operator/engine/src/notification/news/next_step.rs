@@ -18,7 +18,7 @@ use crate::{
     annotations::ParsedAnnotations,
     breaker,
     history::{History, tag},
-    notification::{Event, EventKind},
+    notification::{Event, EventKind, Situation},
 };
 
 impl<'a> NotifiedTarget<'a> {
@@ -112,7 +112,8 @@ impl<'a> NotifiedTarget<'a> {
         if first.suggestion.approves() && self.may_skip_a_hook() {
             Event { next: self.command(NextStep::Why), ..event }
         } else if first.suggestion.is_command() {
-            Event { next: first.text, ..event }
+            let situation = Situation { reminder: first.suggestion.reminder(), ..event.situation };
+            Event { next: first.text, situation, ..event }
         } else {
             Event { advice: Some(first.text), ..event }
         }

@@ -3,7 +3,7 @@
 use belay_api::{
     Release,
     annotations::AnnotationKey,
-    conditions::{APPROVAL_REQUESTED, AVAILABLE},
+    conditions::{APPROVAL_REQUESTED, is_false, is_true},
     gates::Verdict,
     reasons::{ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason},
     release::Activation,
@@ -19,11 +19,10 @@ use crate::{
     approval::pinned_images,
     history::{
         self, Began, activations, began, changed_by, condition, excuse, from_release_name,
-        has_ended, is_unavailable, last_activation, name, open_activation, reason, succeeded_time,
-        tag, to_release_name, true_condition, verdict,
+        has_ended, last_activation, name, open_activation, reason, succeeded_time, tag,
+        to_release_name, true_condition, verdict,
     },
     notification::{Event, EventKind},
-    stored::reports_outage,
 };
 
 /// How the open activation of a Release has turned out.
@@ -47,7 +46,6 @@ impl NotifiedTarget<'_> {
             self.block_event(before, after),
             self.approval_event(before, after),
             self.restore_event(before, after),
-            self.outage_event(before, after),
         ];
         events.into_iter().flatten().collect()
     }
@@ -60,14 +58,19 @@ impl NotifiedTarget<'_> {
         if was_known || (result.kind == EventKind::Succeeded && !self.is_update(after)) {
             return None;
         }
-        Some(self.update_event(result.kind, after, result.condition))
+
+        let event = self.update_event(result.kind, after, result.condition);
+        if result.kind == EventKind::Succeeded {
+            return Some(event);
+        }
+        Some(event.with_advice_for_change(&after.status.as_ref()?.conditions))
     }
 
     fn result_of<'r>(&self, release: &'r Release) -> Option<ActivationResult<'r>> {
         let ordinal = open_activation(release)?.ordinal;
         let healthy = condition(release, "Healthy")?;
 
-        if healthy.status == "False" {
+        if is_false(healthy) {
             return Some(ActivationResult { kind: EventKind::Failed, ordinal, condition: healthy });
         }
         if let Some(condition) = true_condition(release, "RollbackRequired") {
@@ -75,8 +78,7 @@ impl NotifiedTarget<'_> {
         }
 
         // Without an analysis, a pipeline's deployment has succeeded once it has ended.
-        let is_good =
-            healthy.status == "True" || has_reason(healthy, HealthyReason::AnalysisMissing);
+        let is_good = is_true(healthy) || has_reason(healthy, HealthyReason::AnalysisMissing);
         let is_being_analysed =
             reason(release, "RollbackRequired") == Some(RollbackRequiredReason::AnalysisInProgress);
         if !is_good || is_being_analysed || self.is_deploying(release) {
@@ -248,19 +250,6 @@ impl NotifiedTarget<'_> {
             })
         })?;
         Some(tag(accepted))
-    }
-
-    /// Announces that too few pods of a healthy version are available, and that enough are again.
-    fn outage_event(&self, before: &Release, after: &Release) -> Option<Event> {
-        let available = condition(after, AVAILABLE)?;
-        // Belay 0.6 has stored some outages only in the target's status, and announced them.
-        let was_announced = self.status.is_some_and(reports_outage);
-        let kind = match (is_unavailable(before), is_unavailable(after)) {
-            (false, true) if !was_announced => EventKind::Unavailable,
-            (true, false) => EventKind::Available,
-            _ => return None,
-        };
-        Some(self.event(kind, self.previous_version(after), Some(tag(after)), available))
     }
 }
 

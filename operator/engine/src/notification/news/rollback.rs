@@ -21,13 +21,14 @@ impl NotifiedTarget<'_> {
             return None;
         }
 
-        let result = find(&after.status.as_ref()?.conditions, "Succeeded")?;
+        let conditions = &after.status.as_ref()?.conditions;
+        let result = find(conditions, "Succeeded")?;
         let kind = kind_of_end(after, result.reason.parse().ok()?)?;
         let from = from_release_name(after).map(|name| self.version_or_name(name));
         let to = to_release_name(after).map(|name| self.version_or_name(name));
         let mut event = self.event(kind, from, to, result);
         if kind == EventKind::RollbackFailed {
-            return Some(event);
+            return Some(event.with_advice_for_change(conditions));
         }
 
         let Some(abandoned) = from_release_name(after).and_then(|name| self.release_named(name))

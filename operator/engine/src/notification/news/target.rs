@@ -3,7 +3,7 @@
 use belay_api::{
     AutomatedRollbackPolicy, NamedValue as _,
     annotations::AnnotationKey,
-    conditions::find,
+    conditions::{find, find_true},
     reasons::{PassiveReason, PolicyProblem, RollbackBlockedReason},
     target::{Note, StalledReason, TargetStatus},
 };
@@ -13,9 +13,9 @@ use super::{NotifiedTarget, clip_cause, has_reason};
 use crate::{
     advice::{Suggestion, explain},
     history::open_activation,
+    notes::{has_note, policy_waits},
     notification::{Event, EventKind},
     plan::StatusMessages,
-    stored::POLICY_WAITS,
 };
 
 impl NotifiedTarget<'_> {
@@ -28,6 +28,7 @@ impl NotifiedTarget<'_> {
     ) -> Vec<Event> {
         let old_conditions = before.map(|status| status.conditions.as_slice()).unwrap_or_default();
         let events = [
+            self.outage_event(before, after),
             self.stall_event(old_conditions, after, messages),
             self.withdrawal_event(old_conditions, after, messages),
             self.crash_event(old_conditions, after),
@@ -44,11 +45,12 @@ impl NotifiedTarget<'_> {
         before: &AutomatedRollbackPolicy,
         after: &AutomatedRollbackPolicy,
     ) -> Option<Event> {
-        let old = before.status.as_ref().map(|status| status.conditions.as_slice());
+        let old =
+            before.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         let new = &after.status.as_ref()?.conditions;
-        let (kind, blocked) = stall_change("RollbackBlocked", old.unwrap_or_default(), new)?;
+        let (kind, blocked) = stall_change("RollbackBlocked", old, new)?;
         // The outage has had its alarm, and this wait ends by itself.
-        if blocked.message.contains(POLICY_WAITS) {
+        if policy_waits(if kind == EventKind::Resumed { old } else { new }) {
             return None;
         }
 
@@ -76,6 +78,13 @@ impl NotifiedTarget<'_> {
             return Some(event);
         }
 
+        // A change of the pod template can explain only the stalls that are about pods.
+        if matches!(
+            stalled.reason.parse(),
+            Ok(StalledReason::Broken | StalledReason::RollbackFailed)
+        ) {
+            event = event.with_advice_for_change(&after.conditions);
+        }
         // The condition's message may end with advice that is not the next step.
         if let Some(message) = &messages.stall {
             event.cause = clip_cause(&message.cause);
@@ -120,7 +129,10 @@ impl NotifiedTarget<'_> {
             .releases
             .iter()
             .find(|release| open_activation(release).is_some_and(|run| run.verdict.is_none()))?;
-        Some(self.update_event(EventKind::Crashing, unjudged, note))
+
+        let mut event = self.update_event(EventKind::Crashing, unjudged, note);
+        event.situation.exits_with_0 = has_note(&after.conditions, Note::ContainerExits);
+        Some(event)
     }
 
     /// Announces that a hold or a freeze has begun or ended.
@@ -178,7 +190,7 @@ impl NotifiedTarget<'_> {
     }
 }
 
-fn running_tag(status: &TargetStatus) -> Option<&str> {
+pub(super) fn running_tag(status: &TargetStatus) -> Option<&str> {
     status.current.as_ref()?.tag.as_deref()
 }
 
@@ -206,8 +218,8 @@ fn stall_change<'c>(
     before: &'c [Condition],
     after: &'c [Condition],
 ) -> Option<(EventKind, &'c Condition)> {
-    let old = find(before, condition_type).filter(|stall| stall.status == "True");
-    let new = find(after, condition_type).filter(|stall| stall.status == "True");
+    let old = find_true(before, condition_type);
+    let new = find_true(after, condition_type);
     match (old, new) {
         (Some(old), Some(new)) if old.reason == new.reason => None,
         (_, Some(new)) => Some((EventKind::Stalled, new)),

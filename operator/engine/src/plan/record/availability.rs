@@ -1,225 +1,125 @@
-//! Tracks whether the pods stay available after the bake. They are watched only while one is
-//! missing or has been crashing.
+//! Keeps a healthy Release's condition `Available`, and tells the later stages how its pods do.
 //!
 //! Belay does not roll back when availability is lost, because the cause may be an outage. A policy
 //! can.
 
 use belay_api::{
-    Release,
-    conditions::ConditionStatus::{self, False, True},
+    NamedValue as _, Release,
+    conditions::ConditionStatus::{False, True},
     reasons::AvailableReason,
+    release::ReleaseStatus,
     target::Note,
 };
-use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    history::{DURING_FOREIGN_ROLLOUT, condition, is_unavailable},
-    judge::{RolloutState, health, pods},
+    history::{DURING_FOREIGN_ROLLOUT, has_lost_availability, is_running_unavailable},
+    judge::RolloutState,
     plan::{
         PodHealth, Rollout, Step,
-        common::objects::update_condition,
-        findings::Findings,
+        availability::{
+            Assessment,
+            TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
+            awaits_new_pods,
+        },
+        common::objects::{put_condition, update_release},
         healthy_template::{is_undone, with_change},
+        outage,
         target_view::Target,
     },
-    stored::UNAVAILABLE,
-    time,
 };
 
-/// How long a workload must be unavailable before Belay reports it. This also bounds the writes
-/// for a workload that flaps.
-const LOST_AFTER: SignedDuration = SignedDuration::from_mins(1);
-/// How long it must be available again before Belay reports that.
-const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
-
-/// A pod of the active Release keeps crashing.
-struct CrashLoop {
-    message: String,
-    since: Timestamp,
-    impact: Impact,
-}
-
-/// What a crash loop means for the workload as a whole.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Impact {
-    /// Too few other pods are left.
-    Outage,
-    EnoughPodsLeft,
-    /// Belay cannot see the pods at present.
-    Unknown,
-}
-
-/// Adds how the pods are doing to `rollout`, and returns the update of the Release's `Available`.
+/// Adds how the pods are doing to `rollout`, and returns the write that reports their loss or a
+/// change of its cause.
 pub(super) fn record(
     target: &Target<'_>,
     rollout: Rollout,
-    findings: &mut Findings,
+    assessment: &Assessment,
 ) -> (Rollout, Option<Step>) {
     let (Some(active), Some(RolloutState::Healthy)) = (target.active, &rollout.state) else {
         return (rollout, None);
     };
 
-    let facts = &target.workload.rollout;
-    let crash_loop = find_crash_loop(target, findings);
-    let lacks_pods = facts.available < facts.desired_replicas || facts.is_unfinished();
-    if target.has_pods() && (lacks_pods || crash_loop.is_some()) {
-        findings.watch_pods();
-    }
-
-    let was_lost = is_unavailable(active);
-    let pod_health = if was_lost {
-        health_after_loss(target, crash_loop.as_ref(), findings)
-    } else {
-        health_before_loss(target, active, crash_loop.as_ref(), findings)
-    };
-
-    let step = match &pod_health {
-        PodHealth::Failing(cause) if !was_lost => {
-            let message = if facts.is_unfinished() {
-                with_change(target, &format!("{DURING_FOREIGN_ROLLOUT}, {cause}"))
-            } else {
-                with_change(target, cause)
-            };
-            let reason = AvailableReason::MinimumReplicasUnavailable;
-            update_condition(active, reason, False, &message, target.now)
+    let step = match &assessment.availability {
+        _ if !outage::is_noted(target) => None,
+        Lost(cause) => {
+            let is_foreign = target.workload.rollout.is_unfinished();
+            write_loss(target, active, cause, is_foreign)
         }
-        PodHealth::Serving if was_lost => {
-            let reason = AvailableReason::MinimumReplicasAvailable;
-            update_condition(active, reason, True, "", target.now)
+        Down(cause) if is_running_unavailable(active) => {
+            let is_foreign = !active.status.as_ref().is_some_and(has_lost_availability);
+            write_loss(target, active, cause, is_foreign)
         }
-        _ => None,
+        Down(_) | Serving | Starting | Recovered => None,
     };
-
-    // After an undo, the pods that come up are not the ones that have failed.
-    let is_coming_up = facts.is_unfinished() || availability_since(target, True).is_some();
-    let is_recovering = (is_coming_up || awaits_new_pods(target)) && target.failing_pod().is_none();
-    let pod_health = match (crash_loop, pod_health) {
-        // The later stages hear of any crash loop, even of one that leaves the Release available.
-        (Some(crash_loop), _) => PodHealth::Failing(crash_loop.message),
-        (None, PodHealth::Failing(_)) if is_recovering && is_undone(target) => PodHealth::Starting,
-        (None, pod_health) => pod_health,
-    };
-    (Rollout { pod_health, ..rollout }, step)
+    (Rollout { pod_health: pod_health(target, active, assessment), ..rollout }, step)
 }
 
-/// Finds a crash loop. Its pod may be Ready between two crashes, so the note `CrashLoop` remembers
-/// it.
-fn find_crash_loop(target: &Target<'_>, findings: &mut Findings) -> Option<CrashLoop> {
-    if !target.has_pods() {
+/// Makes the Release available again at the end of an outage.
+pub(in crate::plan) fn record_recovery(
+    target: &Target<'_>,
+    availability: &TargetAvailability,
+) -> Option<Step> {
+    if *availability != Recovered {
         return None;
     }
 
-    let noted = target.stored_conditions.note(Note::CrashLoop);
-    let since = noted.map_or(target.now, |note| note.since);
-
-    let crash_loop = if let Some(observed) = target.pods() {
-        // A loop that is already noted ends only when its container has run for some time.
-        let min_uptime =
-            if noted.is_some() { Some(target.operator.timings.early_failure_after) } else { None };
-        let crash_loops =
-            health::find_crash_loops(pods::new_pods(observed), min_uptime, target.now);
-        findings.wake_if_set(crash_loops.wake);
-
-        let is_outage = crash_loops.pods.len() > spare_pods(target);
-        let impact = if is_outage { Impact::Outage } else { Impact::EnoughPodsLeft };
-        // Describe the pod that sorts first, so that the message does not depend on the list's
-        // order.
-        let message = crash_loops.pods.into_iter().min()?;
-        CrashLoop { message, since, impact }
-    } else {
-        CrashLoop { message: noted?.message.to_owned(), since, impact: Impact::Unknown }
-    };
-
-    findings.note(Note::CrashLoop, &crash_loop.message);
-    Some(crash_loop)
+    let release = target.releases().find(|release| is_running_unavailable(release))?;
+    update_release(release, |status| {
+        let reason = AvailableReason::MinimumReplicasAvailable;
+        put_condition(&mut status.conditions, reason, True, "", target.now);
+        remove_foreign_note(status);
+    })
 }
 
-/// How many pods may be down without an outage: as many as the strategy allows, but never all. The
-/// pods that a rollout has added come on top.
-fn spare_pods(target: &Target<'_>) -> usize {
-    let facts = &target.workload.rollout;
-    let needed = facts.desired_replicas.saturating_sub(facts.max_unavailable).max(1);
-    facts.replicas.max(facts.desired_replicas).saturating_sub(needed).try_into().unwrap_or_default()
-}
-
-/// How the pods are doing, while the Release's `Available` is true.
-fn health_before_loss(
+/// `is_foreign` says that the loss began during a rollout that Belay did not begin.
+fn write_loss(
     target: &Target<'_>,
     active: &Release,
-    crash_loop: Option<&CrashLoop>,
-    findings: &mut Findings,
-) -> PodHealth {
-    if let Some(CrashLoop { message, since, impact: Impact::Outage }) = crash_loop
-        && findings.is_due_or_wake(time::after_signed(*since, LOST_AFTER), target.now)
-    {
-        return PodHealth::Failing(message.clone());
-    }
-
-    let Some(unavailable_since) = availability_since(target, False) else {
-        return PodHealth::Serving;
-    };
-    // Time before the end of the bake does not count, because the verdict has covered it.
-    let bake_end = condition(active, "Healthy")
-        .map_or(Timestamp::MIN, |healthy| healthy.last_transition_time.0);
-    let lost_at = unavailable_since.max(bake_end);
-    if !findings.is_due_or_wake(time::after_signed(lost_at, LOST_AFTER), target.now) {
-        return PodHealth::Serving;
-    }
-
-    // New pods, as after a scale-up, get the whole deadline to start.
-    let deadline = target.settings.deadline;
-    let starting_until = if awaits_new_pods(target) {
-        Some(time::after(lost_at, deadline))
+    cause: &str,
+    is_foreign: bool,
+) -> Option<Step> {
+    let message = if is_foreign {
+        with_change(target, &format!("{DURING_FOREIGN_ROLLOUT}, {cause}"))
     } else {
-        let pods = target.pods().unwrap_or_default();
-        health::starting_until(pods, target.workload.rollout.desired_replicas, bake_end, deadline)
+        with_change(target, cause)
     };
-    if starting_until.is_some_and(|until| !findings.is_due_or_wake(until, target.now)) {
-        return PodHealth::Starting;
-    }
-    PodHealth::Failing(UNAVAILABLE.to_owned())
+
+    update_release(active, |status| {
+        let reason = AvailableReason::MinimumReplicasUnavailable;
+        put_condition(&mut status.conditions, reason, False, &message, target.now);
+        if is_foreign {
+            put_condition(&mut status.conditions, Note::LostInForeignRollout, True, "", target.now);
+        } else {
+            remove_foreign_note(status);
+        }
+    })
 }
 
-/// Whether the pods have not been listed yet, or a rollout first waits for the old ones to stop.
-fn awaits_new_pods(target: &Target<'_>) -> bool {
+fn remove_foreign_note(status: &mut ReleaseStatus) {
+    status.conditions.retain(|condition| condition.type_ != Note::LostInForeignRollout.as_str());
+}
+
+fn pod_health(target: &Target<'_>, active: &Release, assessment: &Assessment) -> PodHealth {
+    // The later stages hear of any crash loop, even of one that leaves the Release available.
+    if let Some(crash_loop) = &assessment.crash_loop {
+        return PodHealth::Failing(crash_loop.clone());
+    }
+
+    match &assessment.availability {
+        Serving | Recovered => PodHealth::Serving,
+        Starting => PodHealth::Starting,
+        // This run has not lost its pods. They have yet to end an earlier outage, or to be created.
+        Down(_) if !is_running_unavailable(active) => PodHealth::Starting,
+        // After an undo, the pods that come up are not the ones that have failed.
+        Down(_) | Lost(_) if are_pods_coming_up(target) && is_undone(target) => PodHealth::Starting,
+        Down(cause) | Lost(cause) => PodHealth::Failing(cause.clone()),
+    }
+}
+
+fn are_pods_coming_up(target: &Target<'_>) -> bool {
     let facts = &target.workload.rollout;
-    let stops_old_pods = facts.rolls_with_downtime()
-        && facts.replica_failure.is_none()
-        && target.pods().is_some_and(|pods| pods.iter().all(|pod| !pod.is_new));
-    target.observed.limitations.pods_pending || stops_old_pods
-}
-
-/// How the pods are doing, once Belay has reported that too few are available.
-fn health_after_loss(
-    target: &Target<'_>,
-    crash_loop: Option<&CrashLoop>,
-    findings: &mut Findings,
-) -> PodHealth {
-    // A pod in a crash loop may be Ready between two crashes, so the workload's availability counts
-    // only if enough other pods are known to be left. That also holds for the pods that a rollout
-    // has not replaced yet.
-    let present = target.last_seen_pods().iter().filter(|pod| !pod.deleting && !pod.disrupted);
-    let min_uptime = Some(target.operator.timings.early_failure_after);
-    let old = health::find_crash_loops(present.filter(|pod| !pod.is_new), min_uptime, target.now);
-    findings.wake_if_set(old.wake);
-
-    let max_unavailable = target.workload.rollout.max_unavailable.try_into().unwrap_or_default();
-    if crash_loop.is_none_or(|crash_loop| crash_loop.impact == Impact::EnoughPodsLeft)
-        && old.pods.len() <= max_unavailable
-        && let Some(back) = availability_since(target, True)
-        && findings.is_due_or_wake(time::after_signed(back, BACK_AFTER), target.now)
-    {
-        return PodHealth::Serving;
-    }
-    PodHealth::Failing(UNAVAILABLE.to_owned())
-}
-
-/// Since when the workload's availability has had this status, if it has it now.
-fn availability_since(target: &Target<'_>, status: ConditionStatus) -> Option<Timestamp> {
-    let facts = &target.workload.rollout;
-    let reported = facts.availability?;
-    if !facts.is_observed() || ConditionStatus::from(reported.available) != status {
-        return None;
-    }
-    Some(reported.since.unwrap_or(Timestamp::MIN))
+    let is_available =
+        facts.is_observed() && facts.availability.is_some_and(|reported| reported.available);
+    let is_under_way = facts.is_unfinished() || is_available || awaits_new_pods(target);
+    is_under_way && target.failing_pod().is_none()
 }

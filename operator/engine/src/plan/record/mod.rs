@@ -10,14 +10,19 @@ mod running_tag;
 mod second_look;
 mod verdict;
 
-pub(super) use self::activation::push_activation;
+pub(super) use self::{activation::push_activation, availability::record_recovery};
 use super::{
-    Rollout, Step, common::analysis::Deployer, findings::Findings, pause, target_view::Target,
+    Rollout, Step, availability::Assessment, common::analysis::Deployer, findings::Findings, pause,
+    target_view::Target,
 };
 use crate::observed::Registries;
 
 /// Returns the state of the active Release, and the first write that is due.
-pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
+pub(super) fn record(
+    target: &Target<'_>,
+    assessment: &Assessment,
+    findings: &mut Findings,
+) -> (Rollout, Option<Step>) {
     if let Some(step) = restore_status(target).or_else(|| activation::record(target, findings)) {
         return (Rollout::default(), Some(step));
     }
@@ -32,7 +37,7 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         return (rollout, Some(step));
     }
 
-    let (rollout, step) = availability::record(target, rollout, findings);
+    let (rollout, step) = availability::record(target, rollout, assessment);
     let analysis = target.observed.automation.analysis.as_ref();
     let deployer = Deployer::Belay(target.workload);
     let step = step

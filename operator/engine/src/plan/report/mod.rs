@@ -7,7 +7,7 @@ mod status;
 
 use belay_api::{
     annotations::Mode,
-    conditions::find,
+    conditions::find_true,
     target::{Gate, TargetStatus},
 };
 use jiff::Timestamp;
@@ -16,6 +16,7 @@ use self::conditions::TargetHealth;
 use super::{
     Plan, Rollout, StageOutcome,
     findings::{Findings, Stall},
+    outage,
     target_view::Target,
 };
 use crate::{
@@ -90,11 +91,11 @@ pub(super) fn invalid_config(
     findings.stall(Stall::InvalidConfig, problems);
     let conclusions = findings.conclude();
 
-    let status = TargetStatus {
-        waiting: None,
-        conditions: conditions::build(&conclusions, TargetHealth::unknown(), stored, now),
-        ..status::with_identity(stored, workload, settings)
-    };
+    let mut conditions = conditions::build(&conclusions, TargetHealth::unknown(), stored, now);
+    conditions.extend(outage::stored_note(stored).cloned());
+
+    let identity = status::with_identity(stored, workload, settings);
+    let status = TargetStatus { waiting: None, conditions, ..identity };
     Plan { status: Some(Box::new(status)), ..conclusions.plan }
 }
 
@@ -124,7 +125,6 @@ pub(super) fn failed_read(
     }
 
     // A rollout that was under way keeps its pod watch.
-    let watches_pods = find(&status.conditions, "Progressing")
-        .is_some_and(|progressing| progressing.status == "True");
+    let watches_pods = find_true(&status.conditions, "Progressing").is_some();
     Plan { status: Some(Box::new(status)), watches_pods, ..Plan::default() }
 }

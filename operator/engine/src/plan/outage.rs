@@ -1,0 +1,76 @@
+//! Remembers an outage in the target's note `Outage`.
+//!
+//! The write that adds the note is the alarm, and the one that removes it is the all-clear. So the
+//! two alternate, whatever happens to the Releases in between.
+//!
+//! The note comes before a Release's `Available` turns false, and goes after it is true again. A
+//! Release that is unavailable without the note therefore had its alarm from an earlier Belay.
+
+use belay_api::{
+    NamedValue as _,
+    conditions::{ConditionStatus::True, find},
+    target::{Note, TargetStatus},
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::{
+    Plan, SharedLimitDemand, Slot,
+    availability::TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
+    common::objects::put_condition,
+    findings::Findings,
+    healthy_template::describe_change,
+    target_view::Target,
+};
+use crate::{history::has_outage_without_note, stored::UNAVAILABLE};
+
+pub(super) fn is_noted(target: &Target<'_>) -> bool {
+    target.stored_conditions.note(Note::Outage).is_some()
+}
+
+/// The stored note, for a plan that knows nothing about the pods.
+pub(super) fn stored_note(stored: Option<&TargetStatus>) -> Option<&Condition> {
+    find(&stored?.conditions, Note::Outage.as_str())
+}
+
+/// Adds the note to the status for as long as the outage lasts.
+pub(super) fn note(availability: &TargetAvailability, findings: &mut Findings) {
+    if let Lost(message) | Down(message) = availability {
+        findings.note(Note::Outage, message);
+    }
+}
+
+/// A plan that only adds the note to the stored status, if a step must not come before that.
+///
+/// The whole status is written only when no step is due. That would be after a policy's rollback,
+/// or after a new run has erased the only record of an earlier Belay's alarm.
+pub(super) fn note_first(target: &Target<'_>, availability: &TargetAvailability) -> Option<Plan> {
+    // A status that cannot be written must not hold up a Rollback.
+    if is_noted(target) || target.history.has_pending_rollback() {
+        return None;
+    }
+
+    let was_announced = has_outage_without_note(target.stored_status, target.releases());
+    let message = match availability {
+        Lost(message) => message,
+        Down(message) if was_announced => message,
+        Recovered => UNAVAILABLE,
+        Down(_) | Serving | Starting => return None,
+    };
+
+    let mut status = target.stored_status?.clone();
+    put_condition(&mut status.conditions, Note::Outage, True, message, target.now);
+    if let Some(change) = describe_change(target) {
+        put_condition(&mut status.conditions, Note::TemplateChanged, True, &change, target.now);
+    }
+
+    let mut findings = Findings::default();
+    findings.wake_soon(target.now);
+    let demand =
+        SharedLimitDemand { slot: Slot::Keep, is_after_verdict: true, ..Default::default() };
+    Some(Plan {
+        status: Some(Box::new(status)),
+        watches_pods: target.has_pods(),
+        demand,
+        ..findings.conclude().plan
+    })
+}
