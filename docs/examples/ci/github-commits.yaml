@@ -1,5 +1,5 @@
 # A job for GitHub Actions that deploys each commit's chart and image in one rollout, and undoes both if they fail.
-# It needs Helm 3 or 4, kubectl, the rights in rights.yaml, and belay.dev/mode: manual. docs/guide/ci.md explains it.
+# It needs Helm 3 or 4, kubectl, jq, the rights in rights.yaml, and belay.dev/mode: manual. docs/guide/ci.md explains it.
 name: Deploy the commit
 on:
   push:
@@ -99,7 +99,11 @@ jobs:
         }
 
         kubectl release deploy "$TARGET" "$TAG" --namespace "$NAMESPACE" --by-helm --dry-run
-        if upgrade --dry-run=server 2>&1 | grep "Belay's migration, the CronJob" > /dev/null; then
+        # A dry run prints Secrets, so its output is hidden. If it fails, the upgrade shows the error.
+        report=$(mktemp)
+        upgrade --dry-run=server --post-renderer-args=--report=json --post-renderer-args=--log-file="$report" > /dev/null 2>&1 || true
+        skipped=$(jq '.skippedMigrations[]' "$report")
+        if [ -n "$skipped" ]; then
           echo "::error::This commit adds belay.dev/before, whose migration Helm would skip. Use github-image.yaml."
           exit 1
         fi

@@ -305,8 +305,14 @@ pub fn decide_like_rest_of_pod(
     Some(ImageVerdict::new(question, decision, "as the rest of its pod"))
 }
 
+/// Whether the operator would have run a migration for the image `accepted`. It runs none on the
+/// way back to a lower version.
+pub fn needs_migration(order: &Order, accepted: &str, running: &str) -> bool {
+    compare(order, accepted, running) != Some(Ordering::Less)
+}
+
 /// Formats the message about an accepted image that replaces `running`. `migration` is the CronJob
-/// that the workload, or a member of its group, names in the annotation `before`.
+/// of the annotation `before`, if the image [needs](needs_migration) it.
 pub fn describe_acceptance(
     question: &ImageQuestion<'_>,
     running: &str,
@@ -324,6 +330,8 @@ pub fn describe_acceptance(
         (Some(Ordering::Less), _) => {
             ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
         }
+        // Copies of the job for commits from 0.5.0 to 0.7.0 search for "Belay's migration, the
+        // CronJob", so those words must stay.
         (_, Some(migration)) => format!(
             ". Belay's migration, the CronJob {migration}, does not run for it. Unless a hook \
              migrates, run `kubectl create job {} --from={} -n {}{}` after this upgrade",

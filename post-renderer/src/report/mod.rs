@@ -45,6 +45,10 @@ pub struct Report {
     /// One decision per other field; see `--fields`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<FieldLine>,
+    /// The accepted images for which the migration in `belay.dev/before` does not run, because Helm
+    /// deploys them and not the operator.
+    #[serde(default)]
+    pub skipped_migrations: Vec<SkippedMigration>,
     /// Warnings and other notes.
     pub notes: Vec<String>,
     /// The notes that are warnings, for Helm's standard error.
@@ -140,6 +144,22 @@ pub struct FieldLine {
     pub sentence: String,
 }
 
+/// A migration that does not run for an accepted image.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SkippedMigration {
+    /// The kind of the workload.
+    pub kind: String,
+    /// The workload's namespace.
+    pub namespace: String,
+    /// The workload's name.
+    pub name: String,
+    /// The accepted image.
+    pub image: String,
+    /// The name of the CronJob that is the migration's template.
+    pub cron_job: String,
+}
+
 /// A decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -168,6 +188,7 @@ impl Report {
             apply: None,
             decisions: Vec::new(),
             fields: Vec::new(),
+            skipped_migrations: Vec::new(),
             notes: Vec::new(),
             warnings: Vec::new(),
             hints: Vec::new(),

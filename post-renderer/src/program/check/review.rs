@@ -18,7 +18,7 @@ use crate::{
         decide::Decisions,
         read::{self, RelatedObjects, Run, TargetKey},
     },
-    report::Report,
+    report::{Report, SkippedMigration},
     scan::HOOK_ANNOTATION,
 };
 
@@ -75,7 +75,7 @@ pub(super) fn review_chart(
     for advice in advice {
         report.advise(advice);
     }
-    report.hint(describe_acceptances(run, decisions, chart));
+    report_acceptances(run, decisions, chart, report);
 }
 
 /// The objects of this run that have a pod template.
@@ -196,9 +196,8 @@ fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkloa
     workloads
 }
 
-/// Returns one message for each image that the user has accepted.
-fn describe_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Vec<String> {
-    let mut messages = Vec::new();
+/// Reports each image that the user has accepted, and the migration that it skips.
+fn report_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>, report: &mut Report) {
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
             let question = pod.workload.question(container);
@@ -212,15 +211,21 @@ fn describe_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'
                 .workloads
                 .iter()
                 .find(|workload| workload.kind == question.kind && workload.name == question.name);
-            let migration = workload.and_then(|workload| chart.migration(workload));
-            messages.push(kept::describe_acceptance(
-                &question,
-                running,
-                migration,
-                order,
-                &run.settings,
-            ));
+            let image = question.chart_image.unwrap_or_default().trim();
+            let migration = workload
+                .and_then(|workload| chart.migration(workload))
+                .filter(|_| kept::needs_migration(order, image, running));
+
+            report.skipped_migrations.extend(migration.map(|cron_job| SkippedMigration {
+                kind: question.kind.to_owned(),
+                namespace: question.namespace.to_owned(),
+                name: question.name.to_owned(),
+                image: image.to_owned(),
+                cron_job: cron_job.to_owned(),
+            }));
+            let message =
+                kept::describe_acceptance(&question, running, migration, order, &run.settings);
+            report.hint([message]);
         }
     }
-    messages
 }

@@ -16,7 +16,7 @@ pub use self::{
     needs::RegistryNeeds,
     pods::CheckedWorkloads,
     question::{ImageContent, Question, RepositoryFacts, TagDigests},
-    usage::{ImageUse, PullIdentity, Setup, Support},
+    usage::{Hindrance, ImageUse, PullIdentity, Setup, Support},
 };
 
 #[cfg(test)]

@@ -81,8 +81,20 @@ pub enum Support {
     NeedsOtherTag,
     Observed,
     Followed,
-    /// Holds the kind that Belay does not update, or the controller that would undo an update.
-    Impossible(String),
+    Impossible(Hindrance),
+}
+
+/// Why Belay cannot update a workload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Hindrance {
+    /// A cloud puts its own image back.
+    CloudAddOn,
+    /// Belay does not update workloads of this kind.
+    Kind(String),
+    /// This GitOps tool would undo an update.
+    GitOps(&'static str),
+    /// The controller of an owner of this kind would undo an update.
+    Owner(String),
 }
 
 impl ImageUse {
@@ -261,14 +273,14 @@ impl Support {
         prefix: &AnnotationPrefix,
     ) -> Self {
         if is_add_on(object) {
-            return Self::Impossible("cloud add-on".to_owned());
+            return Self::Impossible(Hindrance::CloudAddOn);
         }
         if !WorkloadKind::FOLLOWABLE.contains(&workload.workload_kind()) {
-            return Self::Impossible(workload.kind.clone());
+            return Self::Impossible(Hindrance::Kind(workload.kind.clone()));
         }
         if let Some(manager) = container.managers().into_iter().find(|manager| is_gitops(manager)) {
             let tool = if manager.starts_with("argocd") { "Argo CD" } else { "Flux" };
-            return Self::Impossible(tool.to_owned());
+            return Self::Impossible(Hindrance::GitOps(tool));
         }
 
         let is_lone_cron_job = workload.workload_kind() == WorkloadKind::CronJob
@@ -288,7 +300,7 @@ impl Support {
         }
 
         match object.owner_references().iter().find(|owner| owner.controller == Some(true)) {
-            Some(owner) => Self::Impossible(format!("owned by {}", owner.kind)),
+            Some(owner) => Self::Impossible(Hindrance::Owner(owner.kind.clone())),
             None if is_lone_cron_job => Self::NeedsGroup,
             None => Self::Possible,
         }
@@ -296,6 +308,17 @@ impl Support {
 
     pub fn is_set_up(&self) -> bool {
         matches!(self, Self::Observed | Self::Followed)
+    }
+}
+
+impl fmt::Display for Hindrance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CloudAddOn => f.write_str("cloud add-on"),
+            Self::Kind(kind) => f.write_str(kind),
+            Self::GitOps(tool) => f.write_str(tool),
+            Self::Owner(kind) => write!(f, "owned by {kind}"),
+        }
     }
 }
 

@@ -112,7 +112,7 @@ impl Row<'_> {
             }
             Support::Observed => ("Observes", None),
             Support::Followed => ("Follows", None),
-            Support::Impossible(why) => ("CannotUpdate", Some(why)),
+            Support::Impossible(why) => ("CannotUpdate", Some(why.to_string())),
         };
         let settings: Map<_, _> = advice
             .settings

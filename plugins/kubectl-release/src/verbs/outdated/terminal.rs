@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     Console, Error,
-    facts::outdated::{Finding, Status, Support},
+    facts::outdated::{Finding, Hindrance, Status, Support},
     print::{Line, Paint, table::Shrink},
     verbs::display::pluralize,
 };
@@ -91,7 +91,8 @@ fn short_cells(row: &Row<'_>) -> Cells {
         WorkloadKind::CronJob => "cj",
     };
     let belay = match row.support() {
-        Support::Impossible(why) => format!("no ({})", why.trim_start_matches("owned by ")),
+        Support::Impossible(Hindrance::Owner(kind)) => format!("no ({kind})"),
+        Support::Impossible(why) => format!("no ({why})"),
         other => other.to_string(),
     };
     let mut cells = Cells { workload: format!("{kind}/{}", row.used.name), belay, ..cells(row) };
