@@ -16,7 +16,7 @@ use super::{
     target_view::{CLIENT_SIDE_APPLY, Target},
 };
 use crate::{
-    history::{is_proven, is_same, last_activation, name, tag, version},
+    history::{is_begun_by_helm, is_proven, is_same, last_activation, name, tag, version},
     migration::MigrationOutcome,
     observed::ReleaseLimit,
 };
@@ -69,7 +69,16 @@ fn last_written_by_tools<'a>(target: &Target<'a>) -> Vec<&'a Release> {
         managers.extend(tools.migrate_from);
         managers.extend(tools.take_over.iter().map(String::as_str));
     }
-    managers.into_iter().filter_map(|manager| target.last_written_by(manager)).collect()
+    let mut releases: Vec<_> =
+        managers.into_iter().filter_map(|manager| target.last_written_by(manager)).collect();
+
+    // No file for kubectl names what Helm has installed, so that Release need not stay for ever.
+    if let Some((release, run)) = target.replaced_by_first_update("kubectl")
+        && !is_begun_by_helm(release, run)
+    {
+        releases.push(release);
+    }
+    releases
 }
 
 fn report_invalid_limit(limit: &ReleaseLimit, findings: &mut Findings) {

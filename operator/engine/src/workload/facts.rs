@@ -13,11 +13,11 @@ use belay_workload::{AppliedContainers, is_setting, last_write_by_helm, loan::Lo
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{WorkloadKind, WorkloadObject};
+use super::{WorkloadKind, WorkloadObject, piped::is_piped};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
-        LiveContainer, ParsedAnnotations, is_interactive_tool, parse_annotations,
+        LiveContainer, ParsedAnnotations, is_interactive_tool, is_kubectl_apply, parse_annotations,
     },
     intent::Precondition,
     judge::RolloutFacts,
@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The annotation in which `kubectl apply` keeps a copy of the manifest.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// What the plan needs to know about a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,8 @@ pub struct WorkloadFacts {
     pub created: Timestamp,
     #[serde(default)]
     pub deleting: bool,
-    /// All annotations except kubectl's copy of the manifest, which may be large.
+    /// All annotations except kubectl's copy of the manifest, which may be large. `piped` is among
+    /// them only if it came with the last `kubectl apply`.
     pub annotations: BTreeMap<String, String>,
     /// Whether only its pod template says what to follow. The post-renderer copies the settings
     /// from there to the workload's own annotations, and an upgrade without it removes the copies.
@@ -108,6 +109,11 @@ impl FieldOwner {
     pub fn is_kubectl_apply(&self) -> bool {
         self.manager == "kubectl" && self.applies
     }
+
+    /// Whether it is `kubectl apply`, with or without `--server-side`.
+    pub(crate) fn is_any_kubectl_apply(&self) -> bool {
+        is_kubectl_apply(&self.manager, self.applies)
+    }
 }
 
 /// What `managedFields` show of a Deployment's last `kubectl rollout undo`.
@@ -160,6 +166,10 @@ impl WorkloadFacts {
         // The key without its name is the prefix of Belay's annotations, with its slash.
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
         let lacks_copied_settings = recover_pod_settings(object, prefix, &mut annotations);
+        let piped_key = format!("{prefix}{}", AnnotationKey::Piped);
+        if annotations.contains_key(&piped_key) && !is_piped(object, &ownership, prefix) {
+            annotations.remove(&piped_key);
+        }
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
 
         let live_containers = object.containers();

@@ -2,6 +2,7 @@
 
 pub(crate) mod facts;
 mod object;
+mod piped;
 mod rollout;
 
 pub use belay_workload::{

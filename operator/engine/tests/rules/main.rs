@@ -8,6 +8,7 @@ mod act;
 mod advice;
 mod analysis;
 mod anew;
+mod applies;
 mod approval;
 mod ask;
 mod automation;

@@ -27,6 +27,11 @@ pub fn is_kubectl(manager: &str) -> bool {
     manager.starts_with("kubectl")
 }
 
+/// Whether a manager is `kubectl apply`, on the client side or on the server side.
+pub fn is_kubectl_apply(manager: &str, uses_server_side_apply: bool) -> bool {
+    manager == if uses_server_side_apply { "kubectl" } else { "kubectl-client-side-apply" }
+}
+
 /// Whether a manager is the bare name of a program with which people work by hand. `rollout undo`
 /// writes under that name, while commands that edit a field have their own, such as `kubectl-set`.
 pub fn is_interactive_tool(manager: &str) -> bool {

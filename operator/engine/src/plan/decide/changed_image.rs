@@ -96,8 +96,8 @@ fn repair<'a>(
     if target.runs_bare_tag() {
         // The tool has written the fixed tag without a digest. Accepting that lets the rule in
         // `bare_tag` run, which chooses the digest to write.
-        let is_due = is_certain
-            || record_revert(target, replaced, manager, BARE_TAG_PERIOD, findings).is_some();
+        let is_due =
+            is_certain || record_revert(target, change, BARE_TAG_PERIOD, findings).is_some();
         return Continue(if is_due { ChangeOutcome::Accepted } else { ChangeOutcome::Contested });
     }
 
@@ -128,10 +128,10 @@ fn repair<'a>(
     }
 
     // The old version starts to roll out meanwhile, so the repair of a file's image does not wait.
-    let is_due = if change.method == Method::UnchangedFile {
-        record_revert(target, replaced, manager, DAY, findings).is_some()
+    let is_due = if matches!(change.method, Method::UnchangedFile | Method::Pipe) {
+        record_revert(target, change, DAY, findings).is_some()
     } else {
-        is_certain || is_repair_due(target, replaced, manager, findings)
+        is_certain || is_repair_due(target, change, findings)
     };
     // Like an update, a repair waits while the workload is paused.
     if !is_due || target.workload.rollout.paused {
@@ -178,11 +178,11 @@ fn block_and_accept<'a>(
 /// instead.
 fn record_revert(
     target: &Target<'_>,
-    replaced: &Replaced<'_>,
-    manager: &str,
+    change: &ForeignChange<'_>,
     period: SignedDuration,
     findings: &mut Findings,
 ) -> Option<Timestamp> {
+    let ForeignChange { replaced, manager, .. } = change;
     // One revert is seen by many reconciles, and must be counted only once.
     if let Some(recorded) = reverts(target).find(|reverted| *reverted >= replaced.ended) {
         return Some(recorded);
@@ -199,7 +199,7 @@ fn record_revert(
         let message = format!("{manager} put its image back {MAX_REVERTS} times in {within}");
         findings.stall(Stall::TugOfWar, message);
     } else {
-        let message = describe_revert(target, manager);
+        let message = describe_revert(target, change);
         findings.add_event(EventReason::ImageReverted, &message);
         findings.record_revert(manager, target.live_image(), target.now);
         findings.show_progress(Progress::ImageReverted, message);
@@ -213,8 +213,12 @@ fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
     target.stored_status.into_iter().flat_map(|stored| &stored.reverts).map(|revert| revert.time.0)
 }
 
-fn describe_revert(target: &Target<'_>, manager: &str) -> String {
-    let advice = if is_kubectl(manager) {
+fn describe_revert(target: &Target<'_>, change: &ForeignChange<'_>) -> String {
+    let manager = change.manager;
+    let advice = if change.method == Method::Pipe {
+        "`belay` had read that image before it changed; to go back on purpose, use \
+         `kubectl release rollback`"
+    } else if is_kubectl(manager) {
         AFTER_KUBECTL_APPLY
     } else {
         "a post-renderer would keep the image"
@@ -223,16 +227,11 @@ fn describe_revert(target: &Target<'_>, manager: &str) -> String {
 }
 
 /// Whether the delay before a repair is over. It doubles with each revert in the last 24 hours.
-fn is_repair_due(
-    target: &Target<'_>,
-    replaced: &Replaced<'_>,
-    manager: &str,
-    findings: &mut Findings,
-) -> bool {
-    let Some(recorded) = record_revert(target, replaced, manager, DAY, findings) else {
+fn is_repair_due(target: &Target<'_>, change: &ForeignChange<'_>, findings: &mut Findings) -> bool {
+    let Some(recorded) = record_revert(target, change, DAY, findings) else {
         return false;
     };
-    findings.show_progress(Progress::ImageReverted, describe_revert(target, manager));
+    findings.show_progress(Progress::ImageReverted, describe_revert(target, change));
 
     let today =
         reverts(target).filter(|reverted| time::after_signed(*reverted, DAY) > target.now).count();

@@ -11,11 +11,11 @@ use jiff::Timestamp;
 
 use crate::{
     history::{
-        Began, activations, condition, is_same, last_activation, name, open_activation,
+        Began, Cause, activations, condition, is_same, last_activation, name, open_activation,
         previous_release, reason, verdict,
     },
     observed::FieldOwner,
-    plan::target_view::{CLIENT_SIDE_APPLY, Replaced, Target, UNKNOWN_MANAGER},
+    plan::target_view::{Replaced, Target, UNKNOWN_MANAGER},
     time,
     version::{Rank, suffix::may_have_commit},
 };
@@ -49,6 +49,8 @@ pub(super) enum Method {
     Tool,
     /// `kubectl apply` of a file in which nobody has changed the image.
     UnchangedFile,
+    /// `kubectl apply` of `belay`'s output, whose image has been replaced since `belay` read it.
+    Pipe,
     /// `kubectl rollout undo`.
     Undo,
     /// Any other write by a person, such as `kubectl set image`.
@@ -75,11 +77,10 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
 
     let owners = target.other_owners();
     if let [owner] = owners[..]
-        && is_from_unchanged_file(target, owner)
+        && let Some(method) = accidental_apply(target, owner)
     {
         let replaced = unrepaired_release(target, &replaced).unwrap_or(replaced);
-        let change =
-            ForeignChange { replaced, manager: &owner.manager, method: Method::UnchangedFile };
+        let change = ForeignChange { replaced, manager: &owner.manager, method };
         return Some(Meaning::Accident { change, is_certain: false });
     }
 
@@ -100,20 +101,33 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     })
 }
 
-/// Whether `kubectl apply` has written the image, and the version is the one that it deployed last.
-fn is_from_unchanged_file(target: &Target<'_>, owner: &FieldOwner) -> bool {
-    let is_apply =
-        owner.is_kubectl_apply() || (owner.manager == CLIENT_SIDE_APPLY && !owner.applies);
-    if !is_apply || target.runs_bare_tag() {
-        return false;
+/// How `kubectl apply` has brought the live version back, if nobody meant it to.
+fn accidental_apply(target: &Target<'_>, owner: &FieldOwner) -> Option<Method> {
+    if !owner.is_any_kubectl_apply() || target.runs_bare_tag() {
+        return None;
     }
 
-    let last = target.last_written_by(&owner.manager);
-    last.is_some_and(|release| target.history.is_active(release))
-        && target.last_active().is_some_and(|replaced| {
-            last_activation(replaced)
-                .is_some_and(|run| target.history.began(replaced, run) != Began::Other)
-        })
+    let active = target.active?;
+    if open_activation(active).is_some_and(|run| Cause::from_run(active, run).is_piped) {
+        return Some(Method::Pipe);
+    }
+    is_from_unchanged_file(target, &owner.manager).then_some(Method::UnchangedFile)
+}
+
+/// Whether the live version is the one that kubectl deployed last, or the one that Belay's first
+/// update replaced. The two differ if another tool has updated the workload before Belay.
+fn is_from_unchanged_file(target: &Target<'_>, manager: &str) -> bool {
+    let in_file = [
+        target.last_written_by(manager),
+        target.replaced_by_first_update(manager).map(|(release, _)| release),
+    ];
+    // A person who applies the file over their own change of the image wants the file's version.
+    let replaces_belays_version = target.last_active().is_some_and(|replaced| {
+        let cause = last_activation(replaced).map(|run| Cause::from_run(replaced, run));
+        cause.is_some_and(|cause| cause.began != Began::Other || cause.is_piped)
+    });
+    replaces_belays_version
+        && in_file.into_iter().flatten().any(|release| target.history.is_active(release))
 }
 
 /// Whether the workload still has the image that it was created with, or had when Belay first saw

@@ -50,10 +50,18 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
     }
 
     let Some(running) = target.active.map(tag) else { return };
-    match &target.settings.group {
-        Some(group) => report_split(target, group, running, findings),
-        None => suggest_group(target, running, findings),
+    if let Some(group) = &target.settings.group {
+        report_split(target, group, running, findings);
     }
+    // No pod tries a version in a group of only CronJobs, so that group never goes back by itself.
+    if target.settings.group.is_none() || has_only_cron_jobs(target) {
+        suggest_group(target, running, findings);
+    }
+}
+
+fn has_only_cron_jobs(target: &Target<'_>) -> bool {
+    target.workload.is_cron_job()
+        && target.peers.iter().all(|peer| peer.observed.workload.is_cron_job())
 }
 
 /// Reports that another member runs another version, which keeps this one from being Ready.
@@ -75,6 +83,10 @@ fn report_split(target: &Target<'_>, group: &str, running: &str, findings: &mut 
 /// group.
 fn suggest_group(target: &Target<'_>, running: &str, findings: &mut Findings) {
     let Some(other) = target.neighbours.rolled_back_elsewhere.get(running) else { return };
+    if target.peers.iter().any(|peer| peer.name == other) {
+        return;
+    }
+
     let message = format!(
         "{other} follows the same repository and was rolled back from {running}; if they must run \
          one version, give both the same {}",

@@ -23,6 +23,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
+    annotations::is_interactive_tool,
     history::{
         Began, Cause, activations, announced_reason, attempts, causes_annotation,
         causes_by_ordinal, end_time, forget_runs, from_release_name, has_failed, last_activation,
@@ -218,7 +219,8 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
             Began::Undone => UNDONE,
             _ => target.owner_name(),
         };
-        return Start::new(began, reason, initiator);
+        let cause = describe_foreign_write(target, release, began);
+        return Start { cause, reason, initiator: initiator.to_owned() };
     }
 
     let mut attempted =
@@ -246,6 +248,19 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
             let cause = Cause::update(target.settings.group.as_deref());
             Start { cause, reason: ActiveReason::Applied, initiator }
         }
+    }
+}
+
+/// Keeps what only the workload shows of another manager's write, because the next write erases it.
+fn describe_foreign_write(target: &Target<'_>, release: &Release, began: Began) -> Cause {
+    let [owner] = target.other_owners()[..] else { return Cause::new(began) };
+    let is_marked =
+        target.workload.annotation(&target.operator.prefix, AnnotationKey::Piped).is_some();
+    Cause {
+        // `belay` cannot have read a version from this workload that has never run on it.
+        is_piped: is_marked && owner.is_any_kubectl_apply() && target.has_run_here(release),
+        is_undo: is_interactive_tool(&owner.manager) && !owner.applies,
+        ..Cause::new(began)
     }
 }
 

@@ -6,15 +6,15 @@
 
 use std::cmp::Ordering;
 
-use belay_api::{Release, release::Activation};
+use belay_api::{Release, gates::Verdict, release::Activation};
 use jiff::{SignedDuration, Timestamp};
 
 use super::Target;
 use crate::{
     annotations::{is_helm, is_kubectl},
     history::{
-        activations, created, end_time, images, is_begun_by_helm, is_same, is_written_by_other,
-        last_activation, name, open_activation, tag,
+        Began, Cause, activations, created, end_time, images, is_begun_by_helm, is_same,
+        is_written_by_other, last_activation, name, open_activation, tag, verdict,
     },
     time,
 };
@@ -141,14 +141,46 @@ impl<'a> Target<'a> {
     /// The Release whose image the tool with this field manager has written last, apart from the
     /// run that is still open.
     pub(crate) fn last_written_by(&self, manager: &str) -> Option<&'a Release> {
-        let runs = self
-            .releases()
-            .flat_map(|release| activations(release).iter().map(move |run| (release, run)));
-        let written = runs.filter(|(release, run)| {
-            run.end_time.is_some() && is_written_by(release, run, manager)
-        });
+        let written =
+            self.ended_runs().filter(|(release, run)| is_written_by(release, run, manager));
         let (release, _) = written.max_by_key(|(_, run)| (&run.start_time, &run.end_time))?;
         Some(release)
+    }
+
+    fn ended_runs(&self) -> impl Iterator<Item = (&'a Release, &'a Activation)> {
+        self.releases()
+            .flat_map(|release| activations(release).iter().map(move |run| (release, run)))
+            .filter(|(_, run)| run.end_time.is_some())
+    }
+
+    /// The run that Belay's first update has replaced, unless the `kubectl apply` with this field
+    /// manager has deployed a version since. People write that version into their file when they
+    /// start with Belay, even if another tool has deployed it.
+    pub(crate) fn replaced_by_first_update(
+        &self,
+        manager: &str,
+    ) -> Option<(&'a Release, &'a Activation)> {
+        // The Release of the update itself may be deleted, so look for the first run that Belay has
+        // ended.
+        let (release, run) = self
+            .ended_runs()
+            .filter(|(release, run)| {
+                self.is_of_this_workload(run)
+                    && self.history.changed_by(release, run).is_none()
+                    && !is_judged_again(release, run)
+            })
+            .min_by_key(|(_, run)| (&run.start_time, &run.end_time))?;
+
+        let is_own = self.history.is_begun_by_belay(release, run)
+            || self.history.began(release, run) == Began::Rollback;
+        // An apply of what the file has named all along deploys nothing new.
+        let is_outdated = self.last_written_by(manager).is_some_and(|written| {
+            let is_from_before = |apply: &Activation| {
+                apply.start_time <= run.start_time && is_written_by(written, apply, manager)
+            };
+            !is_same(written, release) && !activations(written).iter().any(is_from_before)
+        });
+        if is_own || is_outdated { None } else { Some((release, run)) }
     }
 
     /// Whether a run was on this workload, and not on a deleted one of the same name or another one
@@ -230,9 +262,23 @@ fn is_written_by(release: &Release, run: &Activation, manager: &str) -> bool {
         is_begun_by_helm(release, run)
     } else if is_kubectl(manager) {
         [manager, CLIENT_SIDE_APPLY, "kubectl-create"].contains(&initiator)
+            && is_from_file(release, run)
     } else {
         initiator == manager
     }
+}
+
+/// Whether the image of a run that kubectl began is one that a file names.
+fn is_from_file(release: &Release, run: &Activation) -> bool {
+    let Cause { is_piped, is_undo, .. } = Cause::from_run(release, run);
+    !is_piped && !is_undo
+}
+
+/// Whether a run has ended only because its failed rollout has recovered, and gets a new verdict.
+fn is_judged_again(release: &Release, run: &Activation) -> bool {
+    let next = activations(release).iter().find(|next| next.ordinal == run.ordinal + 1);
+    verdict(run) == Some(Verdict::Failed)
+        && next.is_some_and(|next| next.initiator == run.initiator)
 }
 
 /// When a Release's last run ended. `None` if it has never run, or still does.

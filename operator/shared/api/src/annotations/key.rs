@@ -223,6 +223,9 @@ table! {
         FailureLog = "failure-log", WrittenByBelay,
         /// On a Release: a hash of the pod template with which it was last healthy.
         HealthyTemplate = "healthy-template", WrittenByBelay,
+        /// On a workload: `belay` has put the running image into its manifest in a pipe, so that
+        /// image is nobody's choice. An apply without `belay` removes it.
+        Piped = "piped", WrittenByBelay,
     }
 }
 

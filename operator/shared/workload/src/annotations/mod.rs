@@ -29,7 +29,7 @@ pub use self::{
 };
 pub use crate::{
     ContainerName, LiveContainer, is_gitops, is_helm, is_interactive_tool, is_kubectl,
-    managers::DeploymentTools,
+    managers::{DeploymentTools, is_kubectl_apply},
 };
 
 /// The post-renderer copies settings from a pod template to its workload, and the annotation
@@ -41,9 +41,10 @@ pub const COPIES_LOST: &str = "lost";
 pub const COPIES_LEFT: &str = "left";
 
 /// The annotations that Belay's programs write on a workload.
-pub const OWN_ANNOTATIONS: [AnnotationKey; 7] = [
+pub const OWN_ANNOTATIONS: [AnnotationKey; 8] = [
     AnnotationKey::Release,
     AnnotationKey::HelmUpgrade,
+    AnnotationKey::Piped,
     AnnotationKey::Kept,
     AnnotationKey::Held,
     AnnotationKey::HeldBy,

@@ -1,0 +1,132 @@
+//! Which `kubectl apply` is an accident after Keel, or in a pipe through `belay`.
+
+use belay_api::annotations::AnnotationKey;
+use rstest::rstest;
+
+use crate::case::{Case, HOUR, held_by, image};
+
+/// A field manager, and whether it uses server-side apply.
+type Writer = (&'static str, bool);
+
+const CLIENT_SIDE: Writer = ("kubectl-client-side-apply", false);
+const SERVER_SIDE: Writer = ("kubectl", true);
+
+/// Plays one step, such as `apply 1.0.0`.
+fn play(case: &mut Case, (manager, applies): Writer, step: &str) {
+    let (verb, argument) = step.split_once(' ').unwrap();
+    match verb {
+        "publish" => case.publish(&format!("v{argument}")),
+        "apply" => {
+            case.strip(AnnotationKey::Piped);
+            case.write(manager, applies, &image(argument));
+        }
+        "pipe" => {
+            case.annotate(AnnotationKey::Piped, "true");
+            case.write(manager, applies, &image(argument));
+        }
+        "keel" => case.write("keel", false, &image(argument)),
+        "undo" => case.undo(&format!("v{argument}")),
+        "mode" => case.annotate(AnnotationKey::Mode, argument),
+        "limit" => case.limit_releases(argument),
+        _ => panic!("no such step: {step}"),
+    }
+    case.work(200);
+}
+
+/// The workload runs 1.0.0, which `first` has deployed. Belay may take any image from Keel.
+fn start(first: Writer) -> Case {
+    let mut case = Case::bare("1.0.0");
+    case.workload().containers[0].owners = vec![held_by(first.0, first.1, case.now)];
+    case.annotate(AnnotationKey::TakeOver, "keel");
+    case.publish("v1.0.0");
+    case.work(200);
+    case
+}
+
+/// Keel has deployed 1.0.0, and Belay 1.1.0 and 1.2.0.
+fn after_keel(writer: Writer, steps: &str) -> Case {
+    let mut case = start(("keel", false));
+    for step in ["publish 1.1.0", "publish 1.2.0"].into_iter().chain(steps.split(", ")) {
+        play(&mut case, writer, step);
+    }
+    case
+}
+
+#[rstest]
+#[case::the_version_of_keel("apply 1.0.0", "1.2.0")]
+#[case::twice("apply 1.0.0, apply 1.0.0", "1.2.0")]
+#[case::a_race("pipe 1.1.0", "1.2.0")]
+#[case::a_race_deploys_nothing("pipe 1.1.0, apply 1.0.0", "1.2.0")]
+#[case::after_the_mode_observe(
+    "mode observe, apply 1.3.0, mode apply, publish 1.4.0, apply 1.3.0",
+    "1.4.0"
+)]
+#[case::old_releases_are_deleted(
+    "limit 3, publish 1.3.0, publish 1.4.0, publish 1.5.0, publish 1.6.0, apply 1.0.0",
+    "1.6.0"
+)]
+fn an_apply_that_nobody_meant_blocks_nothing(
+    #[case] steps: &str,
+    #[case] expected: &str,
+    #[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer,
+) {
+    let mut case = after_keel(writer, steps);
+    assert_eq!((case.live(), case.status().blocked.len()), (image(expected), 0));
+}
+
+#[rstest]
+#[case::an_edited_file("apply 1.1.0", "1.1.0")]
+#[case::after_a_race("pipe 1.1.0, apply 1.1.0", "1.1.0")]
+#[case::kubectl_has_deployed_another_since("apply 1.1.0, apply 1.0.0", "1.0.0")]
+#[case::a_later_pipe_changes_no_choice("apply 1.1.0, pipe 1.1.0", "1.1.0")]
+fn a_person_still_goes_back_with_a_file(
+    #[case] steps: &str,
+    #[case] expected: &str,
+    #[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer,
+) {
+    let mut case = after_keel(writer, steps);
+    case.work(2 * HOUR);
+    assert_eq!(case.live(), image(expected));
+    assert!(case.block("v1.2.0").is_some());
+}
+
+#[rstest]
+fn an_undo_is_not_what_the_file_says(#[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer) {
+    let mut case = after_keel(writer, "undo 1.1.0, publish 1.3.0, apply 1.0.0");
+    assert_eq!((case.live(), case.block("v1.3.0")), (image("1.3.0"), None));
+}
+
+/// kubectl has deployed 1.0.0, and Keel 1.1.0, before Belay's first update.
+#[rstest]
+#[case::the_version_of_kubectl("apply 1.0.0")]
+#[case::the_version_of_keel("apply 1.1.0")]
+#[case::both("apply 1.0.0, apply 1.1.0")]
+fn the_file_may_name_either_version(
+    #[case] applies: &str,
+    #[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer,
+) {
+    let mut case = start(writer);
+    for step in ["keel 1.1.0", "publish 1.2.0"].into_iter().chain(applies.split(", ")) {
+        play(&mut case, writer, step);
+    }
+    assert_eq!((case.live(), case.status().blocked.len()), (image("1.2.0"), 0));
+}
+
+#[rstest]
+#[case::a_forgotten_pipe("apply 1.0.0", true)]
+#[case::a_race("pipe 1.1.0", false)]
+fn only_an_apply_without_belay_is_told_to_use_the_pipe(#[case] step: &str, #[case] is_told: bool) {
+    let mut case = after_keel(CLIENT_SIDE, "mode apply");
+    let (verb, version) = step.split_once(' ').unwrap();
+    if verb == "pipe" {
+        case.annotate(AnnotationKey::Piped, "true");
+    }
+    case.write(CLIENT_SIDE.0, CLIENT_SIDE.1, &image(version));
+    while case.status().reverts.is_empty() {
+        case.reconcile();
+    }
+
+    let message = case.message("Progressing");
+    assert!(message.contains("kubectl release rollback"), "{message}");
+    assert_eq!(message.contains("pipe the file"), is_told, "{message}");
+}
