@@ -9,7 +9,7 @@
 use super::{
     ImageDecision, ImageQuestion, ImageVerdict, Settings,
     chart_tag::{ChartTag, has_same_repository},
-    kept::{Following, accept_option, is_pinned},
+    kept::{Following, is_pinned},
     parse_image,
 };
 
@@ -142,10 +142,12 @@ pub fn decide(
         // If the verdict lets the chart's image pass anyway, nothing is kept, and so there is no
         // hint.
         let kept = verdict.decision.image()?;
+        let source = settings.applier.source();
+        let command = settings.applier.command();
         return Some(format!(
-            "{kind} {namespace}/{name} stays on {kept}, because this upgrade gives it no new \
-             version. To run the chart's {chart}, upgrade with `{}`",
-            accept_option(name)
+            "{kind} {namespace}/{name} stays on {kept}, because this {command} gives it no new \
+             version. To run the {source}'s {chart}, {command} with `{}`",
+            settings.applier.accept_option(Some(name))
         ));
     }
 

@@ -7,6 +7,8 @@
 
 use belay_api::annotations::AnnotationKey;
 
+use super::Applier;
+
 /// A setting of a live workload.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting<'a> {
@@ -63,27 +65,33 @@ impl Setting<'_> {
 
     /// Formats the message for Helm's log, without the workload. `name` is the annotation with its
     /// prefix.
-    pub fn describe(&self, name: &str) -> Option<String> {
+    pub fn describe(&self, name: &str, applier: Applier) -> Option<String> {
         let chart = self.chart.unwrap_or_default();
         let live = self.live.unwrap_or_default();
+        let source = applier.source();
+        let place = applier.place_of_settings();
 
         Some(match self.effect()? {
             Effect::Replaces => {
-                format!("the chart's {name}: {chart:?} replaces {live:?}, which was set by hand")
+                format!("the {source}'s {name}: {chart:?} replaces {live:?}, which was set by hand")
             }
             Effect::Keeps if self.key == AnnotationKey::Hold => {
-                format!("{name}: {live:?} stays, because an upgrade never ends a person's hold")
+                format!(
+                    "{name}: {live:?} stays, because an {} never ends a person's hold",
+                    applier.command()
+                )
             }
             Effect::Keeps => format!(
-                "{name}: {live:?} was set by hand, and stays until the chart changes its \
-                 {chart:?}. Put it into the chart's values"
+                "{name}: {live:?} was set by hand, and stays until the {source} changes its \
+                 {chart:?}. Put it into {place}"
             ),
             Effect::Restores => format!(
-                "the chart brings back {name}: {chart:?}, which was removed by hand. To remove it \
-                 for good, take it out of the chart's values"
+                "the {source} brings back {name}: {chart:?}, which was removed by hand. To remove it \
+                 for good, take it out of {place}"
             ),
             Effect::Removes => format!(
-                "the chart drops {name}, so Helm also removes {live:?}, which was set by hand"
+                "the {source} drops {name}, so {} also removes {live:?}, which was set by hand",
+                applier.name()
             ),
         })
     }
@@ -129,6 +137,6 @@ mod tests {
         };
 
         assert_eq!(setting.effect(), expected);
-        assert_eq!(setting.describe("belay.dev/x").is_some(), expected.is_some());
+        assert_eq!(setting.describe("belay.dev/x", Applier::Helm).is_some(), expected.is_some());
     }
 }

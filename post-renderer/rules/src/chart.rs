@@ -15,14 +15,13 @@ use belay_workload::{
 use serde_json::Value;
 
 use super::{
+    Applier,
     history::PreviousObject,
     hooks, jobs,
     kept::KeptImage,
     object::{items, kind_and_name, namespace_or, set_field},
     parse_image, tag_of,
 };
-
-const ACCEPT_OPTION: &str = "`--post-renderer-args=--accept-image`";
 
 /// When an object's pods run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -247,6 +246,7 @@ pub struct Chart<'a> {
     pub prefix: &'a AnnotationPrefix,
     /// The name of the Helm release, which serves as the name of a new group.
     pub release: Option<&'a str>,
+    pub applier: Applier,
 }
 
 impl<'a> Chart<'a> {
@@ -273,12 +273,15 @@ impl<'a> Chart<'a> {
 
     /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
     pub(crate) fn how_to_deploy_with_helm(self, workload: &ChartWorkload) -> String {
+        let applier = self.applier.name();
+        let option = self.applier.accept_option(None);
+
         // The mode `manual` ignores approvals.
         if workload.setting(AnnotationKey::Mode) == Some(Mode::MANUAL) {
-            return format!("let Helm deploy each version, with {ACCEPT_OPTION}");
+            return format!("let {applier} deploy each version, with `{option}`");
         }
 
-        let advice = format!("deploy minor and major versions with Helm and {ACCEPT_OPTION}");
+        let advice = format!("deploy minor and major versions with {applier} and `{option}`");
         if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
             return format!("{advice}, instead of approving them");
         }

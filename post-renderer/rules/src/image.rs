@@ -11,8 +11,8 @@
 use belay_workload::{image::is_writable, is_helm};
 
 use super::{
-    ApplyMode, Followed, ImageDecision, ImageQuestion, ImageVerdict, LiveContainer, LiveObject,
-    LiveState, Mode, Owner, Role, Settings, parse_image,
+    Applier, ApplyMode, Followed, ImageDecision, ImageQuestion, ImageVerdict, LiveContainer,
+    LiveObject, LiveState, Mode, Owner, Role, Settings, parse_image,
 };
 
 /// Decides what to do with one container's image.
@@ -175,12 +175,12 @@ impl Choice {
         }
     }
 
-    fn pass(reason: &str, owner: Option<&Owner>, warning: Option<&str>) -> Self {
+    fn pass(reason: &str, owner: Option<&Owner>, warning: Option<String>) -> Self {
         let reason = match owner {
             Some(owner) => format!("{reason}: {owner}"),
             None => reason.to_owned(),
         };
-        Self { decision: ImageDecision::Pass { warning: warning.map(str::to_owned) }, reason }
+        Self { decision: ImageDecision::Pass { warning }, reason }
     }
 
     fn fail(why: &str) -> Self {
@@ -197,10 +197,13 @@ fn choose(
     owners: &ImageOwners<'_>,
 ) -> Choice {
     let differs = question.chart_image != Some(&container.image);
+    let applier = settings.applier.name();
 
     if followed == Followed::Formerly && owners.is_listed {
-        let conflict = "its operator still owns the image, so Helm conflicts until you add \
-                        --force-conflicts once";
+        let conflict = format!(
+            "its operator still owns the image, so {applier} conflicts until you add \
+             --force-conflicts once"
+        );
         let warning = if settings.may_conflict() && differs { Some(conflict) } else { None };
         return Choice::pass("Belay no longer follows it", owners.other, warning);
     }
@@ -213,19 +216,33 @@ fn choose(
         };
     }
 
-    if owners.other.is_none() {
+    let Some(owner) = owners.other else {
         let warning = None;
         return Choice::pass("owned by nobody but Helm", owners.other, warning);
-    }
+    };
 
     let warning = if !differs {
         None
+    } else if settings.applier == Applier::Kubectl {
+        warn_of_apply(owner, &container.image)
     } else if settings.apply == ApplyMode::ServerSide {
-        Some("Helm will report a conflict with that manager")
+        Some("Helm will report a conflict with that manager".to_owned())
     } else {
-        Some("Helm may overwrite that manager's image")
+        Some("Helm may overwrite that manager's image".to_owned())
     };
     Choice::pass("owned by a manager that is not listed", owners.other, warning)
+}
+
+/// Warns that kubectl replaces the image of `owner`, unless an earlier apply has set it.
+fn warn_of_apply(owner: &Owner, live: &str) -> Option<String> {
+    if owner.is_kubectl_apply() {
+        return None;
+    }
+    Some(format!(
+        "this apply replaces {live}, which {} has set. To keep that image, write it into the \
+         manifest",
+        owner.manager
+    ))
 }
 
 /// Applies `--mode preserve` or `--mode strip` to an image that an operator owns. These modes ask
@@ -237,10 +254,13 @@ fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Cho
         (Mode::Strip, ApplyMode::ServerSide) if !settings.force_replace => {
             Some(Choice::keep(image, owner, settings))
         }
-        (Mode::Strip, ApplyMode::ClientSide | ApplyMode::ServerSide) => Some(Choice::fail(
-            "--mode strip is refused: Helm applies on the client side or by replacement, which \
+        (Mode::Strip, ApplyMode::ClientSide | ApplyMode::ServerSide) => {
+            Some(Choice::fail(&format!(
+                "--mode strip is refused: {} applies on the client side or by replacement, which \
              deletes a stripped image (422 Required value)",
-        )),
+                settings.applier.name()
+            )))
+        }
         (Mode::Strip, ApplyMode::Unknown) => Some(Choice::fail(
             "--mode strip is refused: it is unknown how Helm applies; add --server-side true if \
              it applies on the server side",
@@ -269,8 +289,9 @@ fn to_verdict(
             if matches!(decision, ImageDecision::Strip { .. }) && warnings.is_empty() {
                 return pass(question, "the chart sets no image");
             }
-            let why = "the chart sets no image, and an absent one is never added";
-            return pass_with_warning(question, warnings, why);
+            let source = settings.applier.source();
+            let why = format!("the {source} sets no image, and an absent one is never added");
+            return pass_with_warning(question, warnings, &why);
         }
         if settings.force_replace && settings.apply == ApplyMode::ServerSide {
             warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
@@ -309,10 +330,12 @@ fn repository_change(
         return None;
     }
 
-    let change = format!("the chart moves the image from {live} to {wanted}");
+    let source = settings.applier.source();
+    let change = format!("the {source} moves the image from {live} to {wanted}");
     if settings.accept_repository {
         return Some(RepositoryChange::Accepted(format!(
-            "{change}, accepted this once by --accept-repository: Helm installs {chart}"
+            "{change}, accepted this once by --accept-repository: {} installs {chart}",
+            settings.applier.name()
         )));
     }
     // A mirror is not another repository, so the live image stays. This check comes after the

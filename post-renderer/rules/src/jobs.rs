@@ -9,14 +9,14 @@ use belay_workload::version::Version;
 use serde_json::Value;
 
 use super::{
-    FetchError, FieldDecision, FieldVerdict,
+    Applier, FetchError, FieldDecision, FieldVerdict,
     chart_tag::ChartTag,
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
     kept::{
-        ACCEPT_ADVICE, KeptImage, compare, find_image_to_copy, has_pinned_tag, is_higher,
-        is_pinned, is_same_version, without_needless_digest,
+        KeptImage, compare, find_image_to_copy, has_pinned_tag, is_higher, is_pinned,
+        is_same_version, without_needless_digest,
     },
     object::{items, kind_and_name},
     parse_image, tag_of,
@@ -88,6 +88,7 @@ pub struct HookOrJob<'a> {
     pub kept: &'a [KeptImage],
     /// Whether a hook may delete the live object before Helm applies this one.
     pub may_be_deleted: bool,
+    pub applier: Applier,
 }
 
 impl<'a> HookOrJob<'a> {
@@ -241,8 +242,10 @@ impl<'a> HookOrJob<'a> {
         let mut warning = None;
         if is_in_doubt || is_behind_chart {
             warning = Some(format!(
-                "stays {live} although the chart says {image}, because a Job cannot change; to run \
-                 it again, delete the Job and upgrade"
+                "stays {live} although the {} says {image}, because a Job cannot change; to run it \
+                 again, delete the Job and {}",
+                self.applier.source(),
+                self.applier.command()
             ));
         }
 
@@ -253,6 +256,7 @@ impl<'a> HookOrJob<'a> {
     fn copy_image(self, path: &FieldPath, image: &str, to_copy: &'a KeptImage) -> JobChoice<'a> {
         let live = &to_copy.live;
         let workload = to_copy.workload_name();
+        let source = self.applier.source();
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&to_copy.change);
         let is_same_version = has_pinned_tag(image, live) || image == live;
@@ -279,8 +283,8 @@ impl<'a> HookOrJob<'a> {
         {
             let warning = format!(
                 "stays {image} while {workload} runs {live}, because the Job has that version in \
-                 its name. To run one version, set the chart's tag to the running one, or \
-                 {ACCEPT_ADVICE}"
+                 its name. To run one version, set the {source}'s tag to the running one, or {}",
+                self.applier.accept_advice(None)
             );
             let reason = "the Job has the version in its name".to_owned();
             return JobChoice::pass(reason, Some(warning));
@@ -297,9 +301,10 @@ impl<'a> HookOrJob<'a> {
         // With an unchanged chart, the warning would be repeated at every upgrade.
         if !is_same_version && is_untried && *change != ChartChange::No {
             warning = Some(format!(
-                "gets {} instead of the chart's {image}; each upgrade gives it the image that \
+                "gets {} instead of the {source}'s {image}; each {} gives it the image that \
                  {workload} runs",
-                without_needless_digest(live, image)
+                without_needless_digest(live, image),
+                self.applier.command()
             ));
         }
         JobChoice::preserve(live, format!("as {workload}"), warning)
@@ -474,6 +479,7 @@ mod tests {
         }));
         let revisions = &history.find_all(&rendered).collect::<Vec<_>>();
         let job = HookOrJob {
+            applier: Applier::Helm,
             object: &rendered,
             namespace: "shop",
             revisions,
@@ -514,9 +520,15 @@ mod tests {
         let history = History::new("shop", records, |_| vec![object.clone()]);
 
         for revisions in [&[][..], &[history.find(object).unwrap()]] {
-            let verdicts =
-                HookOrJob { object, namespace: "shop", revisions, kept, may_be_deleted: false }
-                    .decide(Ok(None));
+            let verdicts = HookOrJob {
+                object,
+                namespace: "shop",
+                revisions,
+                kept,
+                may_be_deleted: false,
+                applier: Applier::Helm,
+            }
+            .decide(Ok(None));
             assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));
         }
     }

@@ -17,7 +17,7 @@ pub(crate) use super::versions::{
     has_pinned_tag, has_version, is_pinned, rank, without_needless_digest,
 };
 use super::{
-    ImageDecision, ImageQuestion, ImageVerdict, Settings,
+    Applier, ImageDecision, ImageQuestion, ImageVerdict, Settings,
     chart_tag::{ChartTag, has_same_repository, is_same_image},
     history::ChartChange,
     parse_image, tag_of,
@@ -44,9 +44,6 @@ pub struct KeptImage {
     /// The order of its target's versions.
     pub order: Order,
 }
-
-/// Tells the user how to have the chart's images applied.
-pub(crate) const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image`";
 
 impl KeptImage {
     /// Formats the name of its workload, such as `Deployment shop/web`.
@@ -86,13 +83,16 @@ impl KeptImage {
         if self.chart_tag == ChartTag::CatchingUp {
             return None;
         }
+        let source = settings.applier.source();
         let doubt = match &self.change {
             ChartChange::No if !self.is_behind_chart() => return None,
             _ if self.chart_tag == ChartTag::MayBeCatchingUp => {
                 " (belay cannot read the Releases that show whether it has run)".to_owned()
             }
             ChartChange::No | ChartChange::Yes => String::new(),
-            ChartChange::Unknown(why) => format!(" (the chart's earlier image is unknown: {why})"),
+            ChartChange::Unknown(why) => {
+                format!(" (the {source}'s earlier image is unknown: {why})")
+            }
         };
         let chart = parse_image(&self.chart)?;
         let wanted = self.chart.trim();
@@ -107,7 +107,7 @@ impl KeptImage {
         if let Some(live) = &live
             && live.repository() != chart.repository()
         {
-            return Some(self.repository_warning(&chart, live));
+            return Some(self.repository_warning(&chart, live, settings.applier));
         }
 
         let overridden = match (chart.tag(), live.as_ref().and_then(ImageRef::tag)) {
@@ -120,7 +120,7 @@ impl KeptImage {
         };
         let waiting = unapproved.iter().find(|tag| self.is_charts_version(tag));
         let advice = self.how_to_run_chart_image(waiting.map(String::as_str), settings);
-        Some(format!("{}: the chart's {overridden}{doubt}. {advice}", self.workload_name()))
+        Some(format!("{}: the {source}'s {overridden}{doubt}. {advice}", self.workload_name()))
     }
 
     /// Whether a tag names the chart's version, however it is spelled.
@@ -138,16 +138,17 @@ impl KeptImage {
         // If the chart has several images, `--accept-image` without a workload's name is certain
         // to accept only a new version.
         let is_new_version = self.is_behind_chart() && self.chart_tag == ChartTag::Untried;
-        let accept = if settings.has_several_images && !is_new_version {
-            format!("upgrade once with `{}`", accept_option(&self.name))
-        } else {
-            ACCEPT_ADVICE.to_owned()
-        };
+        let needs_name = settings.has_several_images && !is_new_version;
+        let accept = settings.applier.accept_advice(needs_name.then_some(&self.name));
 
+        let source = settings.applier.source();
+        let other_changes = match settings.applier {
+            Applier::Helm => "this upgrade's values",
+            Applier::Kubectl => "the manifest's other changes",
+        };
         let steps = match self.deploy_command(&flags) {
             Some(deploy) => format!(
-                "use `{deploy}`, which rolls back if it fails. If it needs this upgrade's values, \
-                 {accept}"
+                "use `{deploy}`, which rolls back if it fails. If it needs {other_changes}, {accept}"
             ),
             None => accept,
         };
@@ -159,14 +160,14 @@ impl KeptImage {
             ),
             // `rollback --to` knows only the versions that have run under Belay.
             (Some(target), None) if !self.is_behind_chart() => format!(
-                "To run the chart's image, {steps}. To go back to the last healthy version, use \
+                "To run the {source}'s image, {steps}. To go back to the last healthy version, use \
                  `kubectl release rollback {target} {flags}`"
             ),
             _ if self.chart_tag == ChartTag::Healthy => format!(
-                "The workload was rolled back from that version, so set the chart's tag to the \
-                 running one. To run the chart's image again instead, {steps}"
+                "The workload was rolled back from that version, so set the {source}'s tag to the \
+                 running one. To run the {source}'s image again instead, {steps}"
             ),
-            _ => format!("To run the chart's image, {steps}"),
+            _ => format!("To run the {source}'s image, {steps}"),
         }
     }
 
@@ -188,18 +189,22 @@ impl KeptImage {
 
     /// Warns that the chart moves the image to another repository. The advice uses the running tag,
     /// so that the move changes no version.
-    fn repository_warning(&self, chart: &ImageRef, live: &ImageRef) -> String {
+    fn repository_warning(&self, chart: &ImageRef, live: &ImageRef, applier: Applier) -> String {
+        let source = applier.source();
         let set_tag = match live.tag() {
-            Some(tag) if chart.tag() != Some(tag) => format!("set the chart's tag to {tag} and "),
+            Some(tag) if chart.tag() != Some(tag) => {
+                format!("set the {source}'s tag to {tag} and ")
+            }
             _ => String::new(),
         };
         format!(
-            "{}: the chart's image {} is overridden by the live {}. To move it to {}, \
-             {set_tag}{ACCEPT_ADVICE}",
+            "{}: the {source}'s image {} is overridden by the live {}. To move it to {}, \
+             {set_tag}{}",
             self.workload_name(),
             self.chart.trim(),
             self.live,
             chart.repository(),
+            applier.accept_advice(None),
         )
     }
 }
@@ -327,6 +332,12 @@ pub fn describe_acceptance(
     let consequence = match (compare(order, chart, running), migration) {
         // The operator brings another repository up to date.
         (Some(Ordering::Less), _) if repository(chart) != repository(running) => String::new(),
+        // The operator cannot see this option, and may take the apply for an unchanged file's.
+        (Some(Ordering::Less), _) if settings.applier == Applier::Kubectl => {
+            ". Belay undoes that if it looks like an unchanged file, so to go back for certain, use \
+             `kubectl release rollback`"
+                .to_owned()
+        }
         (Some(Ordering::Less), _) => {
             ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
         }
@@ -334,18 +345,20 @@ pub fn describe_acceptance(
         // CronJob", so those words must stay.
         (_, Some(migration)) => format!(
             ". Belay's migration, the CronJob {migration}, does not run for it. Unless a hook \
-             migrates, run `kubectl create job {} --from={} -n {}{}` after this upgrade",
+             migrates, run `kubectl create job {} --from={} -n {}{}` after this {}",
             job_name(migration, chart),
             quote(&format!("cronjob/{migration}")),
             quote(namespace),
             settings.cluster_flags.for_kubectl(),
+            settings.applier.command(),
         ),
         _ => String::new(),
     };
     let running = without_needless_digest(running, chart);
     format!(
-        "{kind} {namespace}/{name}: the chart's {chart} is accepted in place of \
-         {running}{consequence}"
+        "{kind} {namespace}/{name}: the {}'s {chart} is accepted in place of \
+         {running}{consequence}",
+        settings.applier.source()
     )
 }
 
@@ -355,11 +368,6 @@ fn job_name(cron_job: &str, image: &str) -> String {
     let tag = image.rsplit(':').next().unwrap_or_default();
     let name = format!("{cron_job:.40}-{tag:.20}").to_lowercase();
     name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-").trim_matches('-').to_owned()
-}
-
-/// Formats the option of Helm that accepts the image of one workload.
-pub(crate) fn accept_option(workload: &str) -> String {
-    quote(&format!("--post-renderer-args=--accept-image={workload}")).into_owned()
 }
 
 /// Lets a workload without pods take what is known about a tag from another one that has the same
@@ -390,6 +398,8 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+
+    const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image`";
 
     fn image(tag: &str) -> String {
         format!("acme/till:{}", tag.replace('#', &format!("@sha256:{}", "c".repeat(63))))

@@ -13,6 +13,7 @@
 //! Every function here is pure. This crate is internal to Belay's programs.
 
 pub mod accept;
+mod applier;
 pub mod by_hand;
 pub mod chart;
 pub mod chart_tag;
@@ -47,6 +48,7 @@ mod versions;
 use belay_workload::image::ImageRef;
 
 pub use self::{
+    applier::Applier,
     comparison::{Comparison, OwnershipError},
     field::{FetchError, FieldDecision, FieldVerdict, format_values, is_secret},
     image::decide,

@@ -15,7 +15,7 @@ use belay_ownership::{Element, Entry, FieldPath, conflict::ReportedConflict};
 use serde_json::Value;
 
 use super::{
-    ApplyMode, Comparison, FieldDecision, FieldVerdict, Settings,
+    Applier, ApplyMode, Comparison, FieldDecision, FieldVerdict, Settings,
     chart_value::ChartValue,
     comparison::leaves,
     forecast::is_built_in,
@@ -171,6 +171,7 @@ impl Comparison {
             .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
         let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
         let was_kept_without_comments = self.was_kept_without_comments(&path, settings);
+        let source = settings.applier.source();
 
         let is_unchanged = match &previous {
             Ok(previous) => self.is_unchanged(&path, field, *previous, settings),
@@ -191,9 +192,11 @@ impl Comparison {
             Err(why) if was_kept_without_comments => Some(why),
             Err(why) => {
                 let warning = Some(format!(
-                    "is left to Helm although {} set it, because the chart's earlier value is \
-                     unknown: {why}. belay's --keep-field={option} would keep the live value",
-                    field.manager
+                    "is left to {} although {} set it, because {}. belay's --keep-field={option} \
+                     would keep the live value",
+                    settings.applier.name(),
+                    field.manager,
+                    why.explain(settings.applier, "value"),
                 ));
                 let detail = " owns it, but the chart may have changed it";
                 return FieldVerdict {
@@ -219,9 +222,10 @@ impl Comparison {
             }),
             warning: doubt.map(|why| {
                 format!(
-                    "keeps its live value, because the chart's earlier one is unknown: {why}. If \
-                     the live value is right, pass --keep-field={option} to belay once; otherwise \
-                     set the chart's value with kubectl"
+                    "keeps its live value, because {}. If the live value is right, pass \
+                     --keep-field={option} to belay once; otherwise set the {source}'s value with \
+                     kubectl",
+                    why.explain(settings.applier, "one"),
                 )
             }),
             ..field.verdict(settings.how_to_keep(), path, detail)
@@ -328,8 +332,10 @@ impl Comparison {
         }
 
         let reason = format!(
-            "{} owns {}, which cannot be found in the manifest; take it out of the chart",
-            conflict.manager, conflict.field
+            "{} owns {}, which cannot be found in the manifest; take it out of the {}",
+            conflict.manager,
+            conflict.field,
+            settings.applier.source()
         );
         let path = FieldPath::root();
         Some(FieldVerdict::new(FieldDecision::Fail, path, Value::Null, Value::Null, reason))
@@ -368,10 +374,11 @@ impl FieldVerdict {
     /// Falls back to the chart's value, because the API server rejects the live value in
     /// combination with the chart's other values.
     #[must_use]
-    pub fn into_refused(self) -> Self {
+    pub fn into_refused(self, applier: Applier) -> Self {
+        let source = applier.source();
         let warning = format!(
-            "gets the chart's value, because the API server refuses the one from {} together with \
-             the rest of the chart",
+            "gets the {source}'s value, because the API server refuses the one from {} together \
+             with the rest of the {source}",
             self.reason
         );
         let reason =

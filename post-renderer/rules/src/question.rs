@@ -3,6 +3,7 @@
 use std::fmt;
 
 use belay_ownership::{Identity, Operation};
+use belay_workload::annotations::is_kubectl_apply;
 
 /// A container in the manifest, and its live state.
 #[derive(Debug, Clone)]
@@ -103,6 +104,13 @@ pub struct Owner {
 impl From<&Identity> for Owner {
     fn from(identity: &Identity) -> Self {
         Self { manager: identity.manager().to_owned(), operation: identity.operation() }
+    }
+}
+
+impl Owner {
+    /// Whether it is `kubectl apply`, on the client side or on the server side.
+    pub fn is_kubectl_apply(&self) -> bool {
+        is_kubectl_apply(&self.manager, self.operation == Operation::Apply)
     }
 }
 

@@ -5,8 +5,12 @@
 //! decide otherwise, the chart's image passes, and the decision stays with the operator.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, Release, annotations::AnnotationKey, conditions::find,
-    gates::Verdict as RunVerdict, reasons::ActiveReason, release::ReleaseStatus,
+    AnnotationPrefix, NamedValue as _, Release,
+    annotations::AnnotationKey,
+    conditions::{find, is_false},
+    gates::Verdict as RunVerdict,
+    reasons::ActiveReason,
+    release::ReleaseStatus,
 };
 use belay_workload::{image::is_writable, order::Order, release::has_lost_availability};
 
@@ -56,7 +60,7 @@ fn is_newer_version(image: &str, chart_image: &str, order: &Order) -> bool {
 fn last_run_worked(status: &ReleaseStatus) -> bool {
     let Some(run) = status.activations.last() else { return false };
     let healthy = find(&status.conditions, "Healthy");
-    if healthy.is_some_and(|healthy| healthy.status == "False") || has_lost_availability(status) {
+    if healthy.is_some_and(is_false) || has_lost_availability(status) {
         return false;
     }
 

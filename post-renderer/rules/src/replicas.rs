@@ -329,7 +329,7 @@ pub fn decide(
             ..decide_with_autoscaler(workload, replicas, autoscaler, previous, settings)
         }),
         Ok(None) => decide_without_autoscaler(workload, replicas, previous, settings),
-        Err(error) => Some(decide_after_failed_search(replicas, error)),
+        Err(error) => Some(decide_after_failed_search(replicas, error, settings)),
     }
 }
 
@@ -351,8 +351,9 @@ fn decide_with_autoscaler(
             // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
             if replicas.live != 0 {
                 verdict.warning = Some(format!(
-                    "keeps its live value, because the chart's earlier one is unknown: {why}. To \
-                     stop the workload, scale it to 0 with kubectl"
+                    "keeps its live value, because {}. To stop the workload, scale it to 0 with \
+                     kubectl",
+                    why.explain(settings.applier, "one")
                 ));
             }
             verdict
@@ -412,12 +413,17 @@ fn decide_without_autoscaler(
 
 /// Fails the run, except that a missing permission only gets a warning. Plain Helm does not need
 /// that permission.
-fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldVerdict {
+fn decide_after_failed_search(
+    replicas: &Replicas,
+    error: &FetchError,
+    settings: &Settings,
+) -> FieldVerdict {
     let live = replicas.live;
     let problem = format!("its autoscalers could not be listed: {error}");
     match error {
         FetchError::Forbidden(_) => {
-            let warning = format!("gets the chart's count instead of {live}, because {problem}");
+            let source = settings.applier.source();
+            let warning = format!("gets the {source}'s count instead of {live}, because {problem}");
             replicas.pass(format!("warning: {live} live, and {problem}"), Some(warning))
         }
         FetchError::Failed(_) => replicas.verdict(FieldDecision::Fail, problem),

@@ -24,6 +24,7 @@ use belay_workload::{
 pub use self::overrides::Override;
 use self::{application::Application, skew::Advice};
 use super::{
+    Applier,
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
@@ -168,13 +169,20 @@ impl<'a> Chart<'a> {
         overrides: Vec<Override<'_>>,
         earlier: impl FnOnce() -> Vec<ChartWorkload>,
     ) -> Vec<Advice> {
-        let Review { hints, applications } = self.review();
+        let Review { mut hints, applications } = self.review();
         let earlier_hints = if hints.is_empty() {
             Vec::new()
         } else {
             Chart { workloads: &earlier(), ..self }.find_hints()
         };
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
+        // A pipe has no earlier revision, so it would repeat the hint about `kinds` for ever.
+        if self.applier == Applier::Kubectl {
+            for application in applications.iter().filter(|found| found.is_all_updated(kept)) {
+                let main_workload = application.main_workload.to_string();
+                hints.retain(|hint| hint.topic != Topic::Kind || hint.workload != main_workload);
+            }
+        }
 
         let mut messages = Messages::default();
         let mut overridden = BTreeSet::new();
@@ -234,7 +242,8 @@ impl<'a> Chart<'a> {
     fn never_followed_hint(self, workload: &ChartWorkload) -> Option<Hint> {
         let problem = describe_kind_limit(&workload.kind)?;
         let repo = self.prefix.key(AnnotationKey::Repo);
-        let fix = format!("It gets only the chart's image, so remove {repo} from it");
+        let fix =
+            format!("It gets only the {}'s image, so remove {repo} from it", self.applier.source());
         Some(Hint::new(Topic::Kind, workload, problem, fix))
     }
 
@@ -344,9 +353,14 @@ impl<'a> Chart<'a> {
         // If the user pasted a line for this workload into annotations that all workloads share, it
         // would break the others.
         let fix = if source_image.is_some() {
-            "It would get the application's tags, or hold up its group. Give the settings only to \
-             the application's workloads, each in its own podAnnotations"
-                .to_owned()
+            let place = match self.applier {
+                Applier::Helm => ", each in its own podAnnotations",
+                Applier::Kubectl => "",
+            };
+            format!(
+                "It would get the application's tags, or hold up its group. Give the settings only \
+                 to the application's workloads{place}"
+            )
         } else {
             let line = self.annotation_line(AnnotationKey::Image, other.repository().spelled());
             format!(
@@ -507,7 +521,12 @@ mod tests {
     ) {
         let now = workloads(chart);
         let prefix = AnnotationPrefix::default();
-        let review = Chart { workloads: &now, prefix: &prefix, release: Some("till") };
+        let review = Chart {
+            workloads: &now,
+            prefix: &prefix,
+            release: Some("till"),
+            applier: Applier::Helm,
+        };
 
         let hints = review.find_hints();
         assert_eq!(hints.len(), expected.len(), "{hints:#?}");
@@ -566,15 +585,25 @@ mod tests {
     fn following_the_one_message_fixes_every_setting(#[case] chart: &str, #[case] followed: usize) {
         let mut workloads = workloads(chart);
         let prefix = AnnotationPrefix::default();
-        let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
+        let chart = Chart {
+            workloads: &workloads,
+            prefix: &prefix,
+            release: Some("till"),
+            applier: Applier::Helm,
+        };
         let [advice] = &chart.build_advice(&[], Vec::new(), Vec::new)[..] else {
             panic!("not one message")
         };
 
         paste(&advice.sentence, &mut workloads);
 
-        let hints =
-            Chart { workloads: &workloads, prefix: &prefix, release: Some("till") }.find_hints();
+        let hints = Chart {
+            workloads: &workloads,
+            prefix: &prefix,
+            release: Some("till"),
+            applier: Applier::Helm,
+        }
+        .find_hints();
         let was_mentioned =
             |hint: &Hint| advice.sentence.contains(hint.problem.split(", and ").next().unwrap());
         assert!(hints.iter().all(was_mentioned), "{}\n{hints:#?}", advice.sentence);

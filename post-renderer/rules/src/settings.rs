@@ -8,7 +8,7 @@ use belay_ownership::Identity;
 use belay_workload::is_helm;
 
 use super::{
-    FieldDecision,
+    Applier, FieldDecision,
     accept::AcceptImage,
     owners::{CONTROLLERS, KeepField},
 };
@@ -35,6 +35,8 @@ pub enum Mode {
 /// The settings that apply to all containers of a run.
 #[derive(Debug, Clone)]
 pub struct Settings {
+    /// Only messages depend on this.
+    pub applier: Applier,
     pub mode: Mode,
     pub apply: ApplyMode,
     /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
@@ -74,6 +76,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
+            applier: Applier::Helm,
             mode: Mode::Auto,
             apply: ApplyMode::Unknown,
             force_replace: false,

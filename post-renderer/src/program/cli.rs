@@ -33,6 +33,8 @@ const RUN: &str = "The run and its report";
 ///
 /// Helm 4 needs a plugin first: run `belay install-plugin` once.
 ///
+/// Without Helm: belay --kube-context NAME -n NAME < web.yaml | kubectl apply -n NAME -f -
+///
 /// During an install or upgrade, belay also patches the workloads that Belay follows, using Helm's
 /// credentials. It records the running images in the annotation belay.dev/helm-upgrade, so that the
 /// operator can put them back if the upgrade is rolled back. It also edits managedFields to hand a
@@ -186,7 +188,7 @@ pub struct Cli {
     #[arg(long, value_name = "FILE", env = "BELAY_LOG_FILE", help_heading = RUN)]
     pub log_file: Option<PathBuf>,
 
-    /// The format of the report
+    /// The format of the report. In a pipe, belay prints the whole report only with this option
     #[arg(
         long,
         value_enum,
@@ -217,6 +219,10 @@ pub struct Cli {
     /// The options that select the cluster, with whether each came from a flag or a variable.
     #[arg(skip)]
     location: LocationOptions,
+
+    /// Whether `--report` or its variable is set. A pipe then gets the whole report.
+    #[arg(skip)]
+    pub(crate) asks_for_report: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -319,7 +325,10 @@ impl Cli {
             .map(|id| id.as_str().replace('_', "-"))
             .collect();
 
+        let asks_for_report = matches.value_source("report") != Some(ValueSource::DefaultValue);
+
         let mut cli = Self::from_arg_matches_mut(&mut matches)?;
+        cli.asks_for_report = asks_for_report;
         cli.location = cli.location_options(set_by_variable);
         if cli.keeps(Fields::Jobs) && !cli.keeps(Fields::Image) {
             let why = "--fields jobs copies the images that are kept; use --fields image,jobs";

@@ -17,6 +17,7 @@ use std::{
     process::ExitCode,
 };
 
+use belay_render_rules::Applier;
 use clap::CommandFactory as _;
 
 pub use self::process::{exit, output::FAILURE_LINE};
@@ -33,6 +34,7 @@ use self::{
 use crate::{
     helm::{Command, Environment, Invocation, Parent, environment, parent},
     report::Report,
+    scan::Manifest,
 };
 
 /// Everything that is known before the input is read.
@@ -57,6 +59,33 @@ impl Context {
     fn is_writing(&self) -> bool {
         let is_dry_run = self.parent.helm().is_some_and(Invocation::is_dry_run);
         self.is_deploying() && !is_dry_run && !self.is_planning
+    }
+
+    /// Whether this is `helm template --is-upgrade`, with which helm-diff previews an upgrade. A dry
+    /// run of `helm upgrade` is no preview, because it has the upgrade's own flags.
+    fn is_preview(&self) -> bool {
+        let helm = self.parent.helm();
+        !self.cli.explain
+            && helm.is_some_and(|helm| helm.command == Command::Template && helm.is_upgrade)
+    }
+
+    /// Whether the output goes to kubectl, because nothing shows a Helm. A parent that is hidden
+    /// may be one.
+    fn is_pipe(&self, manifest: &Manifest<'_>) -> bool {
+        matches!(self.parent, Parent::Other { .. })
+            && !self.parent.embeds_helm()
+            && self.environment.plugin_name.is_none()
+            && !read::is_from_helm_4(manifest)
+            && !self.cli.explain
+    }
+
+    /// Whose user reads standard error. Whoever asks for the report gets it as Helm's users do.
+    fn applier(&self, manifest: &Manifest<'_>) -> Applier {
+        if self.is_pipe(manifest) && !self.cli.asks_for_report {
+            Applier::Kubectl
+        } else {
+            Applier::Helm
+        }
     }
 
     /// Whether Helm may roll back by itself if the upgrade fails. A program that embeds Helm does

@@ -3,9 +3,10 @@
 //! The names of these types and their comments are published in the report's JSON schema.
 
 pub mod file;
+mod pipe;
 mod text;
 
-use belay_render_rules::{FieldDecision, ImageDecision, review::skew::Advice};
+use belay_render_rules::{Applier, FieldDecision, ImageDecision, review::skew::Advice};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -57,6 +58,9 @@ pub struct Report {
     /// The notes that also go to Helm's standard error, but that `--strict` does not refuse.
     #[serde(skip)]
     pub hints: Vec<String>,
+    /// Whose user reads standard error.
+    #[serde(skip)]
+    pub applier: Applier,
 }
 
 /// The size of the input.
@@ -192,6 +196,7 @@ impl Report {
             notes: Vec::new(),
             warnings: Vec::new(),
             hints: Vec::new(),
+            applier: Applier::Helm,
         }
     }
 
@@ -233,6 +238,11 @@ impl Report {
     /// Formats the report with one line per fact, decision, note and error.
     pub fn to_text(&self) -> String {
         text::format_report(self)
+    }
+
+    /// Formats only what was kept, the warnings and the hints.
+    pub fn to_summary(&self) -> String {
+        pipe::format_summary(self)
     }
 
     /// Formats the report as one line of JSON.

@@ -17,6 +17,7 @@ use belay_workload::{
 
 use super::{Hint, Topic, describe_kind_limit, followed_image};
 use crate::{
+    Applier,
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
@@ -163,8 +164,9 @@ impl<'a> Application<'a> {
 
         let names = outsiders.iter().map(|part| part.workload.short_name()).collect::<Vec<_>>();
         let problem = format!(
-            "the chart gives it the same version as {}, but they are not in a group, so Belay does \
+            "the {} gives it the same version as {}, but they are not in a group, so Belay does \
              not update them together",
+            self.chart.applier.source(),
             names.join(", ")
         );
         let mut fixes = vec![self.how_to_add(&self.group_settings())];
@@ -188,7 +190,8 @@ impl<'a> Application<'a> {
         }
 
         let problem = format!(
-            "the chart gives the container {} the same version, but Belay does not update it",
+            "the {} gives the container {} the same version, but Belay does not update it",
+            self.chart.applier.source(),
             names.join(" and ")
         );
         // This is only a note, because the operator itself reports a container of the followed
@@ -209,8 +212,18 @@ impl<'a> Application<'a> {
             return None;
         }
 
-        let fix = "Check that value in Belay's own Helm release".to_owned();
-        Some(self.hint(Topic::Kind, limits.join(", and "), fix))
+        let fix = match self.chart.applier {
+            Applier::Helm => "Check that value in Belay's own Helm release",
+            Applier::Kubectl => "Check that value in Belay's installation",
+        };
+        Some(self.hint(Topic::Kind, limits.join(", and "), fix.to_owned()))
+    }
+
+    /// Whether the operator has updated every part that it can, and so follows all their kinds.
+    pub(super) fn is_all_updated(&self, kept: &[KeptImage]) -> bool {
+        self.updatable_parts().all(|part| {
+            kept.iter().any(|image| image.target.is_some() && part.workload.has_kept_image(image))
+        })
     }
 
     /// The images that only Helm can change.
@@ -231,7 +244,8 @@ impl<'a> Application<'a> {
         }
 
         let problem = format!(
-            "the chart gives the same version to {}, which Belay cannot update with it",
+            "the {} gives the same version to {}, which Belay cannot update with it",
+            self.chart.applier.source(),
             names.join(" and ")
         );
         let advice = self.chart.how_to_deploy_with_helm(self.main_workload);

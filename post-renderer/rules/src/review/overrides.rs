@@ -134,6 +134,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+    use crate::Applier;
     use crate::{chart::tests::workloads, chart_tag::ChartTag, review::skew::Advice};
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
@@ -178,7 +179,8 @@ mod tests {
             order: Order::default(),
         });
         let prefix = AnnotationPrefix::default();
-        let chart = Chart { workloads: &workloads, prefix: &prefix, release: None };
+        let chart =
+            Chart { workloads: &workloads, prefix: &prefix, release: None, applier: Applier::Helm };
         let waiting = ["4.5".to_owned()];
         let kept: Vec<_> = kept.collect();
 

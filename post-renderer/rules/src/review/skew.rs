@@ -7,12 +7,11 @@ use belay_workload::WorkloadKind;
 
 use super::application::Application;
 use crate::{
+    Applier,
     chart::ChartWorkload,
     chart_tag::ChartTag,
     history::ChartChange,
-    kept::{
-        ACCEPT_ADVICE, KeptImage, find_image_to_copy, is_same_version, without_needless_digest,
-    },
+    kept::{KeptImage, find_image_to_copy, is_same_version, without_needless_digest},
     parse_image,
 };
 
@@ -182,8 +181,11 @@ pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<
         return None;
     }
 
-    let accept =
-        if kept.is_behind_chart() { format!(", or {ACCEPT_ADVICE}") } else { String::new() };
+    let accept = if kept.is_behind_chart() {
+        format!(", or {}", Applier::Helm.accept_advice(None))
+    } else {
+        String::new()
+    };
     Some(Advice {
         is_harmful: kept.is_behind_chart() && kept.chart_tag == ChartTag::Untried,
         sentence: format!(
@@ -255,7 +257,12 @@ mod tests {
             order: Order::default(),
         }];
         let prefix = AnnotationPrefix::default();
-        let chart = Chart { workloads: &workloads, prefix: &prefix, release: Some("till") };
+        let chart = Chart {
+            workloads: &workloads,
+            prefix: &prefix,
+            release: Some("till"),
+            applier: Applier::Helm,
+        };
 
         let mut skews = chart.build_advice(&kept, Vec::new(), || workloads.clone());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);

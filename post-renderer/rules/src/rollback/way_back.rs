@@ -2,8 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{Open, Release, gates::Verdict, shell::quote};
-use belay_workload::{ContainerName, loan::BORROWER, order::Order};
+use belay_api::{
+    AnnotationPrefix, Open, Release, annotations::AnnotationKey, gates::Verdict,
+    release::Activation, shell::quote,
+};
+use belay_workload::{
+    ContainerName,
+    annotations::annotation,
+    loan::BORROWER,
+    order::Order,
+    release::{activations, images, tag},
+};
+use serde_json::Value;
 
 use super::{Danger, Removal, RemovedWorkload};
 use crate::{ImageQuestion, Settings, kept::is_higher, record::Record, tag_of};
@@ -45,19 +55,47 @@ impl ReplacedImage<'_> {
     }
 }
 
-/// The container's image in the Release that was last healthy.
+/// The container's image in the Release that was last healthy, and is not blocked.
 pub fn last_healthy_image<'r>(
     releases: &'r [Release],
     container: &ContainerName,
+    order: &Order,
+    prefix: &AnnotationPrefix,
 ) -> Option<&'r str> {
-    let statuses = releases.iter().filter_map(|release| release.status.as_ref());
-    let (status, _) = statuses
-        .flat_map(|status| status.activations.iter().map(move |run| (status, run)))
+    let (release, _) = releases
+        .iter()
+        .flat_map(|release| activations(release).iter().map(move |run| (release, run)))
         .filter(|(_, run)| run.verdict.as_ref().and_then(Open::known) == Some(Verdict::Healthy))
+        .filter(|(release, run)| {
+            annotation(&release.metadata, prefix, AnnotationKey::Blocked).is_none()
+                && !releases.iter().any(|left| was_skipped(release, run, left, order, prefix))
+        })
         .max_by_key(|(_, run)| run.start_time.0)?;
 
-    let image = status.images.iter().find(|image| image.container == container.to_string())?;
+    let image = images(release).iter().find(|image| image.container == container.to_string())?;
     Some(&image.asked)
+}
+
+/// Whether a rollback from the Release `left` has passed over `release` since its `run`. That
+/// blocks both, but only `left` has the annotation.
+fn was_skipped(
+    release: &Release,
+    run: &Activation,
+    left: &Release,
+    order: &Order,
+    prefix: &AnnotationPrefix,
+) -> bool {
+    let Some(text) = annotation(&left.metadata, prefix, AnnotationKey::Blocked) else {
+        return false;
+    };
+    let block: Value = serde_json::from_str(text).unwrap_or_default();
+    let Some(destination) = block["to"]["tag"].as_str() else { return false };
+
+    let published = None;
+    let rank = order.rank(tag(release), published);
+    activations(left).last().is_some_and(|last| last.start_time >= run.start_time)
+        && rank.is_above(&order.rank(destination, published))
+        && rank.is_below(&order.rank(tag(left), published))
 }
 
 /// Says how to return to a revision from which fields were stripped.
@@ -211,4 +249,55 @@ pub(super) fn helm_rollback(record: &Record, settings: &Settings) -> String {
     let Record { name, revision, namespace, .. } = record;
     let arguments = format!("rollback {} {revision} -n {}", quote(name), quote(namespace));
     format!("{} --force-conflicts", settings.cluster_flags.helm(arguments))
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    /// A Release that was healthy in this minute. `back_to` is the destination of its block.
+    fn release(tag: &str, minute: usize, back_to: Option<&str>) -> Release {
+        let mut annotations = json!({});
+        if let Some(destination) = back_to {
+            let block = json!({ "from": { "tag": tag }, "to": { "tag": destination } });
+            annotations["belay.dev/blocked"] = block.to_string().into();
+        }
+        let time = format!("2026-03-01T10:{minute:02}:00Z");
+        let release = json!({
+            "apiVersion": "belay.dev/v1alpha1", "kind": "Release",
+            "metadata": { "name": format!("till-{minute}"), "annotations": annotations },
+            "config": { "targetName": "till", "revisions": [{ "name": "application", "id": tag }] },
+            "status": {
+                "images": [{ "container": "app", "asked": format!("till:{tag}") }],
+                "activations": [{ "ordinal": 1, "startTime": time, "verdict": "Healthy" }],
+            },
+        });
+        serde_json::from_value(release).unwrap()
+    }
+
+    #[rstest]
+    #[case::no_block(&[("4.0.0", None), ("4.1.0", None)], Some("till:4.1.0"))]
+    #[case::blocked(&[("4.0.0", None), ("4.1.0", Some("4.0.0"))], Some("till:4.0.0"))]
+    #[case::skipped(&[("4.0.0", None), ("4.1.0", None), ("4.2.0", Some("4.0.0"))], Some("till:4.0.0"))]
+    #[case::a_later_hotfix(&[("4.0.0", None), ("4.1.0", Some("4.0.0")), ("4.0.1", None)], Some("till:4.0.1"))]
+    #[case::none_is_left(&[("4.1.0", Some("4.0.0"))], None)]
+    fn the_way_back_leads_to_no_blocked_version(
+        #[case] history: &[(&str, Option<&str>)],
+        #[case] expected: Option<&str>,
+    ) {
+        let releases: Vec<_> = history
+            .iter()
+            .enumerate()
+            .map(|(minute, (tag, back_to))| release(tag, minute, *back_to))
+            .collect();
+        let container = "app".parse().unwrap();
+        let prefix = AnnotationPrefix::default();
+
+        let image = last_healthy_image(&releases, &container, &Order::default(), &prefix);
+
+        assert_eq!(image, expected);
+    }
 }

@@ -59,7 +59,12 @@ pub(super) fn review_chart(
         }
     }
 
-    let chart = Chart { workloads: &workloads, prefix, release: observed.release.as_deref() };
+    let chart = Chart {
+        workloads: &workloads,
+        prefix,
+        release: observed.release.as_deref(),
+        applier: settings.applier,
+    };
     let unapproved = |image: &KeptImage| {
         let name = image.target.clone().unwrap_or_default();
         let target = TargetKey { namespace: image.namespace.clone(), name };
@@ -197,7 +202,12 @@ fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkloa
 }
 
 /// Reports each image that the user has accepted, and the migration that it skips.
-fn report_acceptances(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>, report: &mut Report) {
+fn report_acceptances(
+    run: &Run<'_>,
+    decisions: &Decisions<'_>,
+    chart: Chart<'_>,
+    report: &mut Report,
+) {
     for pod in &decisions.pods {
         for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
             let question = pod.workload.question(container);

@@ -77,7 +77,11 @@ fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
         if !is_in_chart {
             let workloads =
                 run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();
-            return Err(RunError::NoSuchWorkload { name: value.clone(), workloads });
+            return Err(RunError::NoSuchWorkload {
+                name: value.clone(),
+                workloads,
+                applier: run.settings.applier,
+            });
         }
     }
     Ok(())

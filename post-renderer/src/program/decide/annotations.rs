@@ -29,7 +29,11 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             let survives = setting.effect() == Some(Effect::Removes)
                 && run.settings.apply == ApplyMode::ServerSide;
             if !survives {
-                report.hint(setting.describe(&name).map(|text| format!("{workload}: {text}")));
+                report.hint(
+                    setting
+                        .describe(&name, run.settings.applier)
+                        .map(|text| format!("{workload}: {text}")),
+                );
             }
             if setting.effect() == Some(Effect::Keeps) {
                 let path = workload.annotation_path(setting.key);

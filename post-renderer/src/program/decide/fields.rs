@@ -13,6 +13,7 @@ use belay_render_rules::{
 use memchr::memmem::Finder;
 use serde_json::Value;
 
+use super::preview::preserve_stored_field;
 use crate::{
     cluster::ObjectRef,
     program::{
@@ -82,7 +83,7 @@ impl DecidedField {
     }
 
     /// Changes the verdict, and its line in the report with it.
-    pub(crate) fn change(&mut self, change: fn(FieldVerdict) -> FieldVerdict) {
+    pub(crate) fn change(&mut self, change: impl FnOnce(FieldVerdict) -> FieldVerdict) {
         *self = Self::new(self.object_name(), self.location.clone(), change(self.verdict.clone()));
     }
 
@@ -134,6 +135,7 @@ fn decide_replicas(run: &Run<'_>, scaled: &ScaledWorkload<'_>) -> Option<Decided
     let previous = workload.previous.as_ref().map(|_| workload.revisions.as_slice());
 
     let verdict = replicas::decide(object, replicas, autoscaler, previous, &run.settings)?;
+    let verdict = preserve_stored_field(run, kind, &workload.revisions, verdict);
     let location = FieldLocation::in_workload(workload.scanned, &replicas::path());
     Some(DecidedField::new(object, location, verdict))
 }
@@ -149,13 +151,13 @@ fn decide_shared_fields(
     let excluded = fields_with_own_rule(run, related);
     for SharedObject { object, comparison, fields, conflicts, .. } in &related.shared {
         let previous = || run.revisions.find(&object.value);
+        let revisions = run.revisions.find_all(&object.value);
+        // A live object lacks a namespace only if its kind is cluster-scoped.
+        let reference = ObjectRef::from_object(&comparison.live, "");
+
         for verdict in comparison.decide(fields, conflicts.as_deref(), previous, &run.settings) {
-            // A live object lacks a namespace only if its kind is cluster-scoped.
-            let new = DecidedField::in_object(
-                object,
-                ObjectRef::from_object(&comparison.live, ""),
-                verdict,
-            );
+            let verdict = preserve_stored_field(run, reference.kind, &revisions, verdict);
+            let new = DecidedField::in_object(object, reference, verdict);
             if excluded.contains(&new.location) {
                 continue;
             }
@@ -206,7 +208,8 @@ fn decide_jobs(
     });
     // If no workload keeps its live image, the chart's images are the right ones anyway.
     if !kept.is_empty() {
-        report.warn(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
+        let source = run.settings.applier.source();
+        report.warn(unreadable.iter().map(|why| format!("{why}; its images are the {source}'s")));
     }
 
     let mut decided = Vec::new();
@@ -223,6 +226,7 @@ fn decide_jobs(
             revisions: &revisions,
             kept,
             may_be_deleted,
+            applier: run.settings.applier,
         };
         if !hook_or_job.needs_decision() {
             continue;

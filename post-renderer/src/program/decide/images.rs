@@ -14,6 +14,7 @@ use belay_workload::order::Order;
 use super::{
     ChartValueComment, FieldLocation, accept,
     change::{change_in_chart, classify_tag},
+    preview,
 };
 use crate::{
     program::{
@@ -25,9 +26,8 @@ use crate::{
 };
 
 const PRESERVING_HINT: &str = "belay goes on writing running images into Helm's revisions, \
-    because the deployed one has them. So each update by Belay shows up as a change in helm-diff, \
-    and undoing the upgrade after an update starts the older image for a moment. To end that, \
-    upgrade once with `--post-renderer-args=--mode=strip`";
+    because the deployed one has them. So undoing the upgrade after an update starts the older \
+    image for a moment. To end that, upgrade once with `--post-renderer-args=--mode=strip`";
 
 /// A workload, with one verdict for each of its rendered containers.
 pub(crate) struct PodVerdicts<'a> {
@@ -106,6 +106,7 @@ pub(super) fn decide<'a>(
         accept::apply(run, related, &mut pods, report)?;
     }
     go_on_preserving(run, &mut pods, report);
+    preview::preserve_stored_images(run, &mut pods);
     Ok(pods)
 }
 
@@ -177,7 +178,8 @@ fn restore_deleted_version(
             report.hint(restored.decision.image().map(|image| {
                 format!(
                     "{workload} is created with {image}, which ran before it was deleted. The \
-                     chart's older version may not understand the data that it has written"
+                     {}'s older version may not understand the data that it has written",
+                    run.settings.applier.source()
                 )
             }));
             *verdict = restored;

@@ -10,6 +10,7 @@ mod change;
 mod fields;
 mod images;
 mod loans;
+mod preview;
 mod reporting;
 mod writes;
 

@@ -1,7 +1,7 @@
 //! Puts the decisions into the report, with the warnings that concern the whole run.
 
 use belay_render_rules::{
-    ApplyMode, ImageDecision, Settings, review::skew::Advice, rollback::stripped_fields,
+    Applier, ApplyMode, ImageDecision, Settings, review::skew::Advice, rollback::stripped_fields,
 };
 
 use super::Decisions;
@@ -18,7 +18,7 @@ impl Decisions<'_> {
     pub(super) fn add_to_report(&self, run: &Run<'_>, report: &mut Report) {
         self.report_apply_method(run, report);
         self.report_hooks(run, report);
-        self.report_verdicts(report);
+        self.report_verdicts(run, report);
         warn_about_options(run, report);
     }
 
@@ -65,18 +65,23 @@ impl Decisions<'_> {
         }
     }
 
-    fn report_verdicts(&self, report: &mut Report) {
+    fn report_verdicts(&self, run: &Run<'_>, report: &mut Report) {
         report.fields.extend(self.fields.iter().map(|field| field.line.clone()));
         for pod in &self.pods {
             let workload = pod.workload;
             for (container, verdict) in pod.containers() {
                 report.warn(verdict.warnings.iter().map(|note| format!("{workload}: {note}")));
-                let is_warned =
-                    matches!(verdict.decision, ImageDecision::Pass { warning: Some(_) });
                 // There is no warning for an accepted image, because the user has asked for it and
                 // `--strict` must not refuse it.
-                if is_warned && !verdict.is_accepted {
-                    report.warnings.push(verdict.sentence.clone());
+                if let ImageDecision::Pass { warning: Some(warning) } = &verdict.decision
+                    && !verdict.is_accepted
+                {
+                    report.warnings.push(match run.settings.applier {
+                        Applier::Helm => verdict.sentence.clone(),
+                        Applier::Kubectl => {
+                            format!("{workload}: {}: {warning}", container.full_name())
+                        }
+                    });
                 }
                 report.decisions.push(Line {
                     decision: (&verdict.decision).into(),
@@ -135,10 +140,16 @@ fn warn_about_options(run: &Run<'_>, report: &mut Report) {
         && context.cli.live.is_none()
     {
         // With `--live` there is no such doubt, because the workloads come from a file.
-        let warning = format!(
-            "warning: {missing} was not found, and no Helm is visible to confirm the place; \
-             unless this is a first install, this may be the wrong namespace or cluster"
-        );
+        let warning = match settings.applier {
+            Applier::Helm => format!(
+                "warning: {missing} was not found, and no Helm is visible to confirm the place; \
+                 unless this is a first install, this may be the wrong namespace or cluster"
+            ),
+            Applier::Kubectl => format!(
+                "{missing} was not found; unless this is its first apply, this may be the wrong \
+                 namespace or cluster"
+            ),
+        };
         // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
         if context.cli.strict && context.parent.embeds_helm() {
             report.notes.push(warning);

@@ -210,7 +210,8 @@ fn leftover_hint(
     let patch = workload.scanned.kind.with_pod_spec(pod);
     let command = workload.key.as_ref()?.patch_command("strategic", &patch, &run.settings);
     Some(format!(
-        "{workload}: the container {container} is not in the chart, and only the operator keeps \
-         it. To remove it, run `{command}`"
+        "{workload}: the container {container} is not in the {}, and only the operator keeps it. \
+         To remove it, run `{command}`",
+        run.settings.applier.source()
     ))
 }

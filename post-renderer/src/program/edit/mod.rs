@@ -4,6 +4,7 @@
 //! the manifest, and to *strip* it is to remove it from the manifest.
 
 pub(super) mod annotations;
+mod pipe_mark;
 mod signature;
 
 use std::borrow::Cow;
@@ -59,6 +60,9 @@ pub(super) fn apply<'i>(
     }
 
     let mut output = record_chart_values(spliced.bytes, decisions, advice)?;
+    if let Some(marked) = pipe_mark::add(run, decisions, &output, report) {
+        output = marked.into();
+    }
     if run.context.signs()
         && let Some(signed) = signature::sign(&output)
     {

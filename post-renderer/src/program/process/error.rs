@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf};
 
 use belay_connect::error_chain;
-use belay_render_rules::FetchError;
+use belay_render_rules::{Applier, FetchError};
 
 use crate::{
     MAX_INPUT,
@@ -64,10 +64,11 @@ pub(crate) enum RunError {
         helms: &'static str,
     },
     #[error(
-        "--accept-image names {name:?}, but the chart has no such workload; name one of: {}",
+        "--accept-image names {name:?}, but the {} has no such workload; name one of: {}",
+        applier.source(),
         workloads.join(", ")
     )]
-    NoSuchWorkload { name: String, workloads: Vec<String> },
+    NoSuchWorkload { name: String, workloads: Vec<String>, applier: Applier },
 
     #[error(
         "the namespace is unknown: {} has workloads of {}; add `--namespace NAME` to belay's \

@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use belay_render_rules::one_line;
+use belay_render_rules::{Applier, one_line};
 
 use crate::{
     program::{
@@ -74,12 +74,15 @@ impl Reporter {
         }));
     }
 
-    /// Writes the report file, and returns its text.
+    /// Writes the report file, and returns the text to print.
     pub(crate) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
         self.alert(&[&report.warnings[..], &report.hints].concat());
-        text
+        match report.applier {
+            Applier::Helm => text,
+            Applier::Kubectl => report.to_summary(),
+        }
     }
 
     /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
@@ -89,6 +92,9 @@ impl Reporter {
         let text = match self.format {
             // Helm 3 prints our standard error too, and would repeat the error.
             Format::Text if has_reached_helm => report.into_settings_text(),
+            Format::Text if report.applier == Applier::Kubectl => {
+                format!("belay: {}\n", one_line(&error))
+            }
             Format::Text => {
                 let report = Report { succeeded: false, ..report };
                 format!("{}belay: {}\n", report.to_text(), one_line(&error))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_render_rules::{
-    ApplyMode, Settings,
+    Applier, ApplyMode, Settings,
     chart_value::COMMENT_PREFIX,
     history::{History, PreviousObject, UnknownPrevious},
 };
@@ -75,6 +75,8 @@ pub(crate) struct Run<'a> {
     pub(crate) hooks: Hooks,
     pub(crate) settings: Settings,
     pub(crate) is_helm_4: bool,
+    /// Whether the output goes to kubectl.
+    pub(crate) is_pipe: bool,
 }
 
 impl<'a> Run<'a> {
@@ -87,12 +89,13 @@ impl<'a> Run<'a> {
         let cli = &context.cli;
         let helm = context.parent.helm();
         let is_helm_4 = is_from_helm_4(manifest);
+        let is_pipe = context.is_pipe(manifest);
         let apply = observed.apply.as_ref().map_or(ApplyMode::Unknown, |apply| apply.method);
 
         let workloads: Vec<_> = manifest
             .workloads
             .iter()
-            .map(|scanned| Workload::join(context, observed, revisions, scanned))
+            .map(|scanned| Workload::join(context, observed, revisions, scanned, is_pipe))
             .collect();
         let followed = workloads.iter().flat_map(Workload::followed_containers);
         let images: BTreeSet<_> = followed.map(|container| &container.image).collect();
@@ -105,6 +108,7 @@ impl<'a> Run<'a> {
         };
 
         let settings = Settings {
+            applier: Applier::Helm,
             mode: cli.mode.into(),
             apply,
             force_replace: helm.is_some_and(|helm| helm.force_replace),
@@ -130,7 +134,17 @@ impl<'a> Run<'a> {
             offline: cli.offline,
             cluster_flags: observed.cluster_flags.clone(),
         };
-        Self { context, manifest, observed, revisions, workloads, hooks, settings, is_helm_4 }
+        Self {
+            context,
+            manifest,
+            observed,
+            revisions,
+            workloads,
+            hooks,
+            settings,
+            is_helm_4,
+            is_pipe,
+        }
     }
 
     /// Whether the output may become a revision of a Helm release. That includes all output that

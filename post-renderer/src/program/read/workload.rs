@@ -30,6 +30,8 @@ use crate::{
 /// A workload in the manifest, together with its live and earlier states.
 pub(crate) struct Workload<'a> {
     context: &'a Context,
+    /// Whether kubectl applies it.
+    is_piped: bool,
     pub(crate) scanned: &'a ScannedWorkload,
     pub(crate) namespace: &'a str,
     /// Absent if the manifest gives it no name.
@@ -54,6 +56,7 @@ impl<'a> Workload<'a> {
         observed: &'a Observed,
         revisions: &'a Revisions,
         scanned: &'a ScannedWorkload,
+        is_piped: bool,
     ) -> Self {
         let namespace = observed.namespace_of(scanned);
         let key = observed.workload_key(scanned);
@@ -65,6 +68,7 @@ impl<'a> Workload<'a> {
 
         let mut workload = Self {
             context,
+            is_piped,
             scanned,
             namespace,
             fetched: key.as_ref().and_then(|key| observed.workloads.get(key)),
@@ -211,9 +215,14 @@ impl<'a> Workload<'a> {
             });
         let is_unchanged = !self.revisions.is_empty()
             && self.revisions.iter().all(|revision| revision.has_rendered(&path, &chart.into()));
-        // After an undo, the operator puts the chart's value back, and so becomes its owner.
-        let mut others = owners.iter().filter(|owner| !is_helm(&owner.manager)).peekable();
+        // In a pipe, a value from an earlier apply is the file's, and was not set by hand.
+        let mut others = owners
+            .iter()
+            .filter(|owner| !is_helm(&owner.manager))
+            .filter(|owner| !(self.is_piped && owner.is_kubectl_apply()))
+            .peekable();
         let has_other_owner = others.peek().is_some();
+        // After an undo, the operator puts the chart's value back, and so becomes its owner.
         let is_put_back = has_other_owner
             && !is_held_by_person
             && others.all(|owner| owner.manager == ANNOTATIONS_FIELD_MANAGER)

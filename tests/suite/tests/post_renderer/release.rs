@@ -114,9 +114,8 @@ impl Release {
         Ok(tool.arg(self.chart.path()).args(side).args(flags.split_whitespace()))
     }
 
-    /// Fails if helm-diff would show a change. Like it, this compares the text of each document,
-    /// and gives the preview only some of the upgrade's `flags`.
-    pub(crate) async fn require_empty_diff(&self, flags: &str) -> Result<()> {
+    /// Renders the chart as helm-diff does, which passes on only some of the upgrade's `flags`.
+    pub(crate) async fn preview(&self, flags: &str) -> Result<String> {
         let passed_on = flags.split_whitespace().filter(|flag| {
             flag.starts_with("--post-renderer-args")
                 || flag.starts_with("--set")
@@ -124,7 +123,12 @@ impl Release {
         });
         let template = self.helm(&["template", "--is-upgrade", "--dry-run=server"]).await?;
         let template = template.arg(self.chart.path()).arg("--disable-openapi-validation");
-        let preview = template.arg("--post-renderer=belay").args(passed_on).ok().await?;
+        Ok(template.arg("--post-renderer=belay").args(passed_on).ok().await?)
+    }
+
+    /// Fails if helm-diff would show a change. Like it, this compares the text of each document.
+    pub(crate) async fn require_empty_diff(&self, flags: &str) -> Result<()> {
+        let preview = self.preview(flags).await?;
         let stored = self.helm(&["get", "manifest"]).await?.ok().await?;
 
         let [preview, stored] = [&preview, &stored].map(|manifest| {

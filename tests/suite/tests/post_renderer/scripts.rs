@@ -143,6 +143,11 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
     let report = ended.report();
     assert!(report.contains("warning: Deployment shpo/web was not found"), "{report}");
     assert!(report.contains("may be the wrong namespace"), "{report}");
+    assert_eq!(
+        ended.stderr,
+        "belay: warning: Deployment shpo/web was not found; unless this is its first apply, this \
+         may be the wrong namespace or cluster\n"
+    );
     Ok(())
 }
 
@@ -152,7 +157,7 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
 #[case::an_ignored_tag(
     "--mode=auto",
     "2.0.0",
-    "belay: Deployment shop/web: the chart's version 2.0.0 is overridden by the live 1.4.2"
+    "belay: Deployment shop/web: the manifest's version 2.0.0 is overridden by the live 1.4.2"
 )]
 #[case::quiet("--quiet", "2.0.0", "end")]
 #[case::nothing_to_say("--mode=auto", "1.0.0", "end")]

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::ClusterFlags};
 use belay_ownership::Identity;
 use belay_render_rules::{
-    ApplyMode, Settings,
+    Applier, ApplyMode, Settings,
     chart::Chart,
     chart_value::ChartValue,
     forecast::Drift,
@@ -196,8 +196,12 @@ impl<'a> Upgrade<'a> {
         let live: Vec<_> =
             existing.map(|object| LiveWorkload::from_object(&object.live, self.prefix)).collect();
         let workloads = review::chart_workloads(self.record, &Vec::from_iter(&live), self.prefix);
-        let chart =
-            Chart { workloads: &workloads, prefix: self.prefix, release: Some(&self.record.name) };
+        let chart = Chart {
+            workloads: &workloads,
+            prefix: self.prefix,
+            release: Some(&self.record.name),
+            applier: Applier::Helm,
+        };
 
         chart
             .find_hints()

@@ -2,6 +2,7 @@
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
 use belay_render_rules::{
+    Applier,
     chart::{Chart, ChartWorkload},
     review::Hint,
 };
@@ -69,7 +70,8 @@ pub fn skipped_hook(
 
     let workloads = chart_workloads(record, &[live], prefix);
     let workload = workloads.iter().find(|workload| is_same_workload(workload, live))?;
-    Chart { workloads: &workloads, prefix, release: Some(&record.name) }.skipped_hook_hint(workload)
+    Chart { workloads: &workloads, prefix, release: Some(&record.name), applier: Applier::Helm }
+        .skipped_hook_hint(workload)
 }
 
 /// Like [`skipped_hook`], for a caller that has not decoded the target's Helm release.

@@ -176,7 +176,8 @@ impl RollbackCheck<'_> {
             let next = verdict.decision.image().or(container.image.as_deref()).unwrap_or(live);
             let earlier = if workload.may_run_failed_upgrade(container) {
                 let releases = self.related.releases_of(workload);
-                rollback::last_healthy_image(releases, &container.full_name())
+                let prefix = &self.run.context.cli.annotation_prefix;
+                rollback::last_healthy_image(releases, &container.full_name(), &pod.order, prefix)
             } else {
                 Some(live)
             };
