@@ -66,6 +66,13 @@ async fn a_team_that_leaves_keel_loses_nothing_in_silence() -> Result<()> {
     play(&Bed::installed_in(private.cluster, &values).await?, "keel", Major::Four).await
 }
 
+#[tokio::test]
+async fn after_keel_an_ordinary_apply_changes_no_version() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::with_private_images_of("keel-versions-4", private.cluster).await?;
+    play(&bed, "keel-versions", Major::Four).await
+}
+
 /// The story stops the operator.
 #[tokio::test]
 async fn helm_undoes_an_accepted_image_and_a_removed_worker() -> Result<()> {

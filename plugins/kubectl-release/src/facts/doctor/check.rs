@@ -72,6 +72,8 @@ checks! {
     VersionLabel = "RL115",
     /// The next `kubectl apply` of the same file keeps the running image.
     Apply = "RL116",
+    /// Keel does not update the workload too.
+    Keel = "RL117",
     /// Every annotated workload is followed.
     Unfollowed = "RL201",
     /// The next `helm upgrade` will not conflict on a field or reset one.
@@ -114,7 +116,7 @@ mod tests {
             [
                 "RL001", "RL002", "RL003", "RL004", "RL005", "RL006", "RL007", "RL101", "RL102",
                 "RL103", "RL104", "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL114",
-                "RL115", "RL116", "RL201", "RL301", "RL302", "RL303", "RL304"
+                "RL115", "RL116", "RL117", "RL201", "RL301", "RL302", "RL303", "RL304"
             ]
         );
         for check in Check::ALL {

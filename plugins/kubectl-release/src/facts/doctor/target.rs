@@ -7,7 +7,7 @@ use belay_api::{
     reasons::TargetReadyReason,
     target::{TargetStatus, UpdateStep},
 };
-use belay_engine::advice::{SAVE_VALUES, Suggestion};
+use belay_engine::advice::Suggestion;
 use jiff::Timestamp;
 use kube::api::DynamicObject;
 
@@ -25,6 +25,7 @@ use crate::{
         helm::{Forecast, HelmRelease, UpgradeOutcome, chart::used_belay, review},
         live::{LiveContainer, LiveWorkload, pod_metadata},
         obstacle::{Reverted, StuckRelease},
+        outdated::KeelPolicy,
         plan::followed_containers,
         setup::applied::{is_applied_by_kubectl, pipe_through_belay},
     },
@@ -86,6 +87,7 @@ fn check_workload(
         findings.push(finding.with_fix(hook.fix));
     }
     findings.extend(check_kubectl_apply(target, workload));
+    findings.extend(check_keel(target, workload, &live));
     // Until Belay's first update, the labels are as right or wrong as without Belay.
     if live.annotation(target.prefix, AnnotationKey::Release).is_some() {
         let check = |container: &&_| check_version_labels(target, workload, container);
@@ -114,6 +116,33 @@ fn check_kubectl_apply(target: &TargetInputs<'_>, workload: &DynamicObject) -> O
     let pipe = pipe_through_belay(&snapshot.namespace, target.prefix, &snapshot.cluster_flags);
     let fix = format!("pipe your manifests into: {pipe}");
     Some(target.finding(Check::Apply, Level::Note, message).with_fix(fix))
+}
+
+/// Nothing shows whether Keel still runs, so this is never an error.
+fn check_keel(
+    target: &TargetInputs<'_>,
+    workload: &DynamicObject,
+    live: &LiveWorkload,
+) -> Option<Finding> {
+    if live.is_in_observe_mode(target.prefix) {
+        return None;
+    }
+
+    let name = format!("{}/{}", live.workload_kind().singular(), live.name);
+    let snapshot = target.snapshot;
+    let commands: Vec<_> = KeelPolicy::find(workload)?
+        .removals(&name)
+        .iter()
+        .map(|removal| {
+            snapshot.cluster_flags.kubectl(format!("{removal} -n {}", snapshot.namespace))
+        })
+        .collect();
+    let message = format!(
+        "it has {}, so both Keel and Belay update it, and undo each other's changes",
+        KeelPolicy::KEY
+    );
+    let fix = format!("remove that from its file or chart, and run: {}", commands.join(" && "));
+    Some(target.finding(Check::Keel, Level::Warning, message).with_fix(fix))
 }
 
 fn check_version_labels(
@@ -180,12 +209,12 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     // it, so it cannot stand alone.
     let step = diagnosis.next_steps.iter().find(|step| {
         let mut problems = diagnosis.setup_problems.iter();
-        step.text != SAVE_VALUES
+        step.suggestion != Suggestion::SaveValues
             && problems.all(|problem| !problem.fixes.contains(&step.suggestion))
     });
     match step {
         Some(step) if !matches!(step.suggestion, Suggestion::Warning(_)) => {
-            finding.with_fix(&step.text)
+            Finding { reminder: step.suggestion.reminder(), ..finding.with_fix(&step.text) }
         }
         _ => finding.with_fix(target.snapshot.command(NextStep::Why)),
     }
@@ -437,6 +466,24 @@ mod tests {
         let entries = [without_image, entry("helm", "Update", &image())];
         let accepted = snapshot(&entries, serde_json::from_value(status).unwrap());
         assert_eq!(level_of(&accepted, Check::Overwritten), None);
+    }
+
+    #[rstest]
+    #[case::both_update("minor", "apply", Some(Level::Warning))]
+    #[case::belay_observes("minor", "observe", None)]
+    #[case::keel_is_off("never", "apply", None)]
+    fn a_workload_that_keel_updates_too_gets_a_warning(
+        #[case] policy: &str,
+        #[case] mode: &str,
+        #[case] level: Option<Level>,
+    ) {
+        let mut snapshot = snapshot(&[], TargetStatus::default());
+        let Fact::Known(Some(workload)) = &mut snapshot.workload else { panic!("no workload") };
+        let annotations = workload.metadata.annotations.get_or_insert_default();
+        annotations.insert("keel.sh/policy".to_owned(), policy.to_owned());
+        annotations.insert("belay.dev/mode".to_owned(), mode.to_owned());
+
+        assert_eq!(level_of(&snapshot, Check::Keel), level);
     }
 
     #[test]

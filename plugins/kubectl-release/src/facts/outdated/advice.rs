@@ -32,10 +32,13 @@ impl Advice {
         Self { settings: Vec::new(), remarks: vec![why.into()] }
     }
 
+    pub fn setting(&self, key: AnnotationKey) -> Option<&str> {
+        let (_, value) = self.settings.iter().find(|(present, _)| *present == key)?;
+        Some(value)
+    }
+
     pub fn is_manual(&self) -> bool {
-        self.settings
-            .iter()
-            .any(|(key, value)| *key == AnnotationKey::Mode && value == Mode::MANUAL)
+        self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL)
     }
 
     fn with_remark(mut self, remark: String) -> Self {

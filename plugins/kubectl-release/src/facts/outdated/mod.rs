@@ -5,6 +5,8 @@
 
 mod advice;
 mod finding;
+mod group;
+mod keel;
 mod needs;
 mod pods;
 mod question;
@@ -13,6 +15,8 @@ mod usage;
 pub use self::{
     advice::Advice,
     finding::{Doubts, Finding, Status},
+    group::{GroupChoice, SharedGroup},
+    keel::KeelPolicy,
     needs::RegistryNeeds,
     pods::CheckedWorkloads,
     question::{ImageContent, Question, RepositoryFacts, TagDigests},

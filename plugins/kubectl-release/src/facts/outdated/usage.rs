@@ -15,7 +15,7 @@ use belay_engine::{
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use kube::{ResourceExt as _, api::DynamicObject, core::Selector};
 
-use super::{Advice, Question, RepositoryFacts, question::TagStyle};
+use super::{Advice, KeelPolicy, Question, RepositoryFacts, question::TagStyle};
 use crate::{
     facts::{
         helm::RELEASE_NAME,
@@ -57,6 +57,9 @@ pub struct Setup {
     /// Whether a field manager owns the image from which the operator would not take it.
     pub needs_adoption: bool,
     pub is_applied_by_kubectl: bool,
+    /// Whether Belay has ever applied an image to it.
+    pub is_updated: bool,
+    pub keel_policy: Option<KeelPolicy>,
     /// Names the containers that Belay leaves alone if it follows this image.
     pub left_alone: Option<String>,
 }
@@ -201,6 +204,8 @@ impl Setup {
             in_chart: in_chart.collect(),
             needs_adoption,
             is_applied_by_kubectl: is_applied_by_kubectl(object),
+            is_updated: workload.annotation(prefix, AnnotationKey::Release).is_some(),
+            keel_policy: KeelPolicy::find(object),
             left_alone: workload.name_containers_beside(&followed),
         }
     }

@@ -1,7 +1,5 @@
 //! Prints findings for people. A finding that many targets share appears once, with their names.
 
-use belay_engine::advice::reminder_after;
-
 use crate::{
     Error, Session,
     facts::doctor::{Finding, Level},
@@ -54,7 +52,7 @@ pub(super) fn print(
         let is_fix_shared =
             next.is_some_and(|next| next.field.is_some() && shown_fix(next) == shown_fix(finding));
         let fix = shown_fix(finding).filter(|_| !is_fix_shared).map(|fix| format!("fix: {fix}"));
-        let reminder = fix.as_deref().and_then(reminder_after).map(str::to_owned);
+        let reminder = finding.reminder.filter(|_| fix.is_some()).map(str::to_owned);
 
         // Put the fix on the finding's own line, if it belongs to that line alone and fits.
         if let Some(fix) = &fix

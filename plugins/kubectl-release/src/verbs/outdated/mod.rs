@@ -2,6 +2,8 @@
 
 mod args;
 mod check;
+mod first_steps;
+mod group_steps;
 mod hints;
 mod notes;
 mod operator_steps;
@@ -9,12 +11,14 @@ mod report;
 mod steps;
 mod terminal;
 
+use belay_engine::workload::WorkloadKind;
+
 pub use self::args::OutdatedArgs;
 use self::{args::read_proxy, report::Row, steps::Steps};
 use crate::{
     Console, Error, Exit, Session,
     connect::Cluster,
-    facts::outdated::ImageUse,
+    facts::outdated::{GroupChoice, ImageUse},
     read::registries::{Deadline, DockerConfig, Registries},
 };
 
@@ -33,8 +37,9 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     let (mut uses, refusals) =
         cluster.list_images(namespace, args.selector.as_deref(), &prefix).await?;
     out.print_notes(refusals.iter().map(|error| format!("warning: {}", error.message)))?;
+    let mut others = Vec::new();
     if let Some(name) = &args.name {
-        keep_named(&mut uses, name, &cluster)?;
+        others = keep_named(&mut uses, name, &cluster)?;
     }
     if args.check
         && let Some(used) = main_image(&uses)
@@ -76,7 +81,14 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         && args.name.is_some()
         && let Some(used) = main_image(&uses)
     {
-        let steps = steps.insert(Steps::new(used, answers.advice(used, now), &prefix, &cluster));
+        // The selector may have hidden the workload with which a CronJob belongs in a group.
+        if used.kind == WorkloadKind::CronJob && args.selector.is_some() {
+            (others, _) = cluster.list_images(Some(&used.namespace), None, &prefix).await?;
+            others.retain(|other| other.workload() != used.workload());
+        }
+        let group = GroupChoice::find(used, &others);
+        let advice = answers.advice(used, now);
+        let steps = steps.insert(Steps::new(used, advice, group, &prefix, &cluster));
         if steps.may_exist() {
             let (needs, obstacle) = Box::pin(registries.find_needs(&cluster, used, &uses)).await;
             answers.obstacles.extend(obstacle);
@@ -157,8 +169,12 @@ fn print_summary(
     }
 }
 
-/// Keeps the images of the workload that `NAME` or `KIND/NAME` names.
-fn keep_named(uses: &mut Vec<ImageUse>, name: &str, cluster: &Cluster) -> Result<(), Error> {
+/// Keeps the images of the workload that `NAME` or `KIND/NAME` names, and returns the others.
+fn keep_named(
+    uses: &mut Vec<ImageUse>,
+    name: &str,
+    cluster: &Cluster,
+) -> Result<Vec<ImageUse>, Error> {
     let (kind, bare_name) = name.split_once('/').unwrap_or(("", name));
     let kind = kind.split('.').next().unwrap_or_default().to_lowercase();
     let kind = match kind.as_str() {
@@ -167,7 +183,8 @@ fn keep_named(uses: &mut Vec<ImageUse>, name: &str, cluster: &Cluster) -> Result
         "cj" => "cronjob",
         other => other,
     };
-    uses.retain(|used| used.name == bare_name && used.kind.plural().starts_with(kind));
+    let is_named = |used: &ImageUse| used.name == bare_name && used.kind.plural().starts_with(kind);
+    let others = uses.extract_if(.., |used| !is_named(used)).collect();
 
     let Some(first) = uses.first() else {
         let message = format!("found no workload {name} in namespace {}", cluster.namespace);
@@ -179,6 +196,6 @@ fn keep_named(uses: &mut Vec<ImageUse>, name: &str, cluster: &Cluster) -> Result
             first.workload(),
             other.workload()
         ))),
-        None => Ok(()),
+        None => Ok(others),
     }
 }

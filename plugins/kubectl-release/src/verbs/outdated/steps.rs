@@ -3,12 +3,12 @@
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 
-use super::operator_steps::OperatorSteps;
+use super::{first_steps, group_steps, operator_steps::OperatorSteps};
 use crate::{
     Console, Error,
     connect::Cluster,
     facts::{
-        outdated::{Advice, ImageUse, RegistryNeeds, Support},
+        outdated::{Advice, GroupChoice, ImageUse, RegistryNeeds, SharedGroup, Support},
         setup::{OperatorDeployment, applied::pipe_through_belay},
         values::{chart, running::values_that_keep},
     },
@@ -30,10 +30,6 @@ const PROXY_REMARK: &str = "This command uses a proxy. If the cluster needs one 
     and registry.allow in Belay's values. Otherwise, a registry with a private address needs \
     allowHosts.";
 
-const GROUP_REMARK: &str = "They give the CronJob a group of its own, so no pod tries a version \
-    before its Jobs get it. If it shares its image with another workload, put it in that one's \
-    group instead, with the same settings.";
-
 #[derive(Clone)]
 pub(super) struct Step {
     text: String,
@@ -44,6 +40,8 @@ pub(super) struct Step {
 pub(super) struct Steps<'a> {
     used: &'a ImageUse,
     advice: Advice,
+    /// The group of other workloads that a CronJob joins.
+    shared_group: Option<SharedGroup<'a>>,
     prefix: &'a AnnotationPrefix,
     cluster: &'a Cluster,
     /// The steps that change the operator's settings.
@@ -66,6 +64,7 @@ impl<'a> Steps<'a> {
     pub(super) fn new(
         used: &'a ImageUse,
         mut advice: Advice,
+        group: Option<GroupChoice<'a>>,
         prefix: &'a AnnotationPrefix,
         cluster: &'a Cluster,
     ) -> Self {
@@ -77,16 +76,26 @@ impl<'a> Steps<'a> {
             settings.retain(|(key, _)| SOURCE_KEYS.contains(key));
             advice = Advice { settings, remarks: Vec::new() };
         }
-        if needs_group && !advice.settings.is_empty() {
-            let group = format!("cronjob-{}", used.name.replace('.', "-"));
-            advice.settings.push((AnnotationKey::Group, group));
-            advice.remarks.push(GROUP_REMARK.to_owned());
+
+        let remarks = group.as_ref().map(group_steps::explain).unwrap_or_default();
+        let mut shared_group = None;
+        match group {
+            Some(GroupChoice::Shared(shared)) => {
+                advice = Advice { settings: shared.settings.clone(), remarks };
+                shared_group = Some(shared);
+            }
+            Some(GroupChoice::Own { new_group, .. }) if !advice.settings.is_empty() => {
+                advice.settings.extend(new_group.map(|name| (AnnotationKey::Group, name)));
+                advice.remarks.extend(remarks);
+            }
+            Some(GroupChoice::Own { .. }) | None => {}
         }
 
         let for_operator = Vec::new();
         Self {
             used,
             advice,
+            shared_group,
             prefix,
             cluster,
             for_operator,
@@ -148,6 +157,7 @@ impl<'a> Steps<'a> {
             Support::Impossible(why) => Some(format!("Belay cannot update {workload} ({why}).")),
             // Without the operator's settings, nothing shows that it lacks anything.
             Support::Followed if self.is_operator_known && !self.for_operator.is_empty() => None,
+            Support::Followed if self.used.setup.keel_policy.is_some() => None,
             Support::Followed => {
                 let status = self.cluster.kubectl("release status");
                 Some(format!("Belay already follows {workload}. See `{status}`"))
@@ -176,7 +186,7 @@ impl<'a> Steps<'a> {
                     .to_owned(),
             );
         }
-        if self.advice.is_manual() {
+        if self.advice.is_manual() && self.shared_group.is_none() {
             let deploy = self.cluster.kubectl(format!("release deploy {} TAG", self.target()));
             sentences.push(format!(
                 "Commits have no order, so they set the mode manual. Your CI job then names each \
@@ -195,7 +205,10 @@ impl<'a> Steps<'a> {
     }
 
     fn steps(&self) -> Vec<Step> {
-        let mut steps = self.for_operator.clone();
+        let mut steps = Vec::from_iter(first_steps::remove_policy(self.used, self.cluster));
+        steps.extend(first_steps::write_running_tag(self.used, &self.advice));
+        steps.extend(self.for_operator.iter().cloned());
+        steps.extend(self.before_joining());
         match self.used.support {
             Support::Followed => {}
             Support::Observed if !self.advice.is_manual() => steps.extend(self.end_of_observing()),
@@ -208,6 +221,21 @@ impl<'a> Steps<'a> {
         }
         steps.push(Step::new("Check that Belay follows it:", [self.cluster.kubectl(check)]));
         steps.extend(self.later_applies());
+        steps
+    }
+
+    /// What must change before a CronJob can be in a group with other workloads.
+    fn before_joining(&self) -> Vec<Step> {
+        let Some(group) = &self.shared_group else { return Vec::new() };
+        let mut steps =
+            Vec::from_iter(group_steps::add_member(group, self.used, self.prefix, self.cluster));
+        if !group.surplus.is_empty() {
+            steps.push(Step::new(
+                "Remove the settings that the rest of the group does not have, also from the \
+                 CronJob's file or values:",
+                [self.remove(group.surplus.iter().copied())],
+            ));
+        }
         steps
     }
 
@@ -259,7 +287,7 @@ impl<'a> Steps<'a> {
             }
             let is_complete = setup.in_chart.contains(&AnnotationKey::Repo)
                 && self.used.support != Support::NeedsGroup;
-            if self.advice.is_manual() || !is_complete {
+            if self.advice.is_manual() || self.shared_group.is_some() || !is_complete {
                 steps.push(self.values());
             }
             steps.push(self.upgrade(release));
@@ -339,7 +367,9 @@ impl<'a> Steps<'a> {
     fn annotate<'s>(&self, settings: impl Iterator<Item = &'s (AnnotationKey, String)>) -> String {
         let mut words = vec!["annotate".to_owned(), self.used.workload()];
         let mut overwrites = false;
-        for (key, value) in settings {
+        // A CronJob that has a group keeps it, so that is no reason for `--overwrite`.
+        let has_group = self.used.setup.setting(AnnotationKey::Group).is_some();
+        for (key, value) in settings.filter(|(key, _)| *key != AnnotationKey::Group || !has_group) {
             words.push(format!("{}={}", self.prefix.key(*key), quote(value)));
             overwrites |= self.used.setup.setting(*key).is_some();
         }

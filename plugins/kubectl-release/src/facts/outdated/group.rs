@@ -1,0 +1,238 @@
+//! Chooses the group in which Belay starts to follow a CronJob.
+//!
+//! A CronJob has no lasting pods, so it goes back only together with a workload that has some. But a
+//! group whose members differ in their settings gets no updates. So the CronJob joins other
+//! workloads only if it is clear which ones, and then takes their settings.
+
+use belay_api::annotations::AnnotationKey;
+use belay_engine::{
+    annotations::{AGREED_SETTINGS, Source},
+    workload::WorkloadKind,
+};
+
+use super::{ImageUse, Support};
+
+/// A group's name is a DNS label. This leaves room for a number at its end.
+const MAX_NAME_CHARS: usize = 58;
+
+/// The further settings that decide which image a version has.
+const IMAGE_SETTINGS: [AnnotationKey; 3] =
+    [AnnotationKey::TagTemplate, AnnotationKey::Digest, AnnotationKey::ImageCheck];
+
+/// The group for a CronJob that Belay does not follow yet.
+#[derive(Debug)]
+pub enum GroupChoice<'a> {
+    Shared(SharedGroup<'a>),
+    /// It keeps the group that it has, or gets one of its own. `relatives` are the other workloads
+    /// of its image's repository.
+    Own {
+        new_group: Option<String>,
+        relatives: Vec<String>,
+    },
+}
+
+/// The group of the followed workloads that run the CronJob's image.
+#[derive(Debug)]
+pub struct SharedGroup<'a> {
+    pub name: String,
+    /// The member whose settings the CronJob takes.
+    pub member: &'a ImageUse,
+    /// Whether that member has no group yet, and so needs this one too.
+    pub is_new: bool,
+    /// The CronJob's settings, with the group.
+    pub settings: Vec<(AnnotationKey, String)>,
+    /// The settings that the CronJob must lose, because the member does not have them.
+    pub surplus: Vec<AnnotationKey>,
+}
+
+impl<'a> GroupChoice<'a> {
+    /// `others` are the images of all other workloads. Returns `None` unless `used` belongs to a
+    /// CronJob that Belay could start to follow.
+    pub fn find(used: &ImageUse, others: &'a [ImageUse]) -> Option<Self> {
+        let can_start =
+            matches!(used.support, Support::NeedsGroup | Support::Possible | Support::Manual);
+        if used.kind != WorkloadKind::CronJob || !can_start {
+            return None;
+        }
+        let image = &used.question.as_ref()?.image;
+        let others: Vec<_> =
+            others.iter().filter(|other| other.namespace == used.namespace).collect();
+
+        let mut relatives = Vec::new();
+        let mut twins = Vec::new();
+        for other in &others {
+            let Some(question) = &other.question else { continue };
+            if question.image.repository() != image.repository() {
+                continue;
+            }
+            relatives.push(other.workload());
+            if other.support == Support::Followed && question.image.tag() == image.tag() {
+                twins.push(*other);
+            }
+        }
+        relatives.dedup();
+        twins.dedup_by_key(|twin| twin.workload());
+
+        if let Some(shared) = SharedGroup::find(used, &twins, &others) {
+            return Some(Self::Shared(shared));
+        }
+        let needs_group = group_of(used).is_none();
+        let new_group =
+            needs_group.then(|| unused_name(&format!("cronjob-{}", used.name), &others));
+        Some(Self::Own { new_group, relatives })
+    }
+}
+
+impl<'a> SharedGroup<'a> {
+    /// `twins` are the followed workloads with the CronJob's repository and tag.
+    fn find(used: &ImageUse, twins: &[&'a ImageUse], others: &[&ImageUse]) -> Option<Self> {
+        // People know the image by the workload that has pods.
+        let member = *twins.iter().min_by_key(|twin| twin.kind == WorkloadKind::CronJob)?;
+        let own_group = group_of(used);
+
+        // No group is ever overwritten, and no workload joins members that it knows nothing of.
+        let name = match (group_of(member), own_group) {
+            (Some(group), _) => {
+                let is_one_group = twins.iter().all(|twin| group_of(twin) == Some(group));
+                let may_join = own_group.is_none_or(|own| own == group);
+                (is_one_group && may_join).then(|| group.to_owned())?
+            }
+            (None, _) if twins.len() > 1 => return None,
+            (None, Some(own)) if is_taken(own, others) => return None,
+            (None, Some(own)) => own.to_owned(),
+            (None, None) => unused_name(&member.name, others),
+        };
+        if name.is_empty() {
+            return None;
+        }
+
+        let mut settings = member.setup.settings.clone();
+        settings.retain(|(key, _)| AGREED_SETTINGS.contains(key) || IMAGE_SETTINGS.contains(key));
+        settings.extend(image_setting(used, member).map(|image| (AnnotationKey::Image, image)));
+        settings.push((AnnotationKey::Group, name.clone()));
+
+        let surplus = AGREED_SETTINGS
+            .into_iter()
+            .filter(|key| {
+                used.setup.setting(*key).is_some() && member.setup.setting(*key).is_none()
+            })
+            .collect();
+        Some(Self { name, member, is_new: group_of(member).is_none(), settings, surplus })
+    }
+}
+
+/// The value of `image` with which Belay picks the right container of the CronJob, if it needs one.
+fn image_setting(used: &ImageUse, member: &ImageUse) -> Option<String> {
+    // A member that lists its containers may follow several repositories, and name another one.
+    let lists_containers = member.setup.setting(AnnotationKey::Container).is_some();
+    if !lists_containers && let Some(image) = member.setup.setting(AnnotationKey::Image) {
+        return Some(image.to_owned());
+    }
+
+    let source: Source = member.setup.setting(AnnotationKey::Repo)?.parse().ok()?;
+    let is_ambiguous = used.setup.left_alone.is_some() && !source.is_registry();
+    let repository = used.question.as_ref()?.image.repository();
+    (lists_containers || is_ambiguous).then(|| repository.spelled().to_owned())
+}
+
+fn group_of(used: &ImageUse) -> Option<&str> {
+    used.setup.setting(AnnotationKey::Group)
+}
+
+fn is_taken(group: &str, others: &[&ImageUse]) -> bool {
+    others.iter().any(|other| group_of(other) == Some(group))
+}
+
+/// A valid name for a new group, made from the name of a workload.
+fn unused_name(workload: &str, others: &[&ImageUse]) -> String {
+    let shortened = format!("{workload:.MAX_NAME_CHARS$}").replace('.', "-");
+    let base = shortened.trim_end_matches('-');
+
+    let mut name = base.to_owned();
+    let mut number = 1;
+    while is_taken(&name, others) {
+        number += 1;
+        name = format!("{base}-{number}");
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_api::AnnotationPrefix;
+    use rstest::rstest;
+    use serde_json::{Map, json};
+
+    use super::*;
+
+    /// Parses `KIND NAME IMAGE KEY=VALUE…`. `follow` stands for a source with a range.
+    fn workload(text: &str) -> Vec<ImageUse> {
+        let text = text.replace("follow", "repo=oci://r.example/till range=^4");
+        let text = text.replace('#', &format!("@sha256:{}", "c".repeat(64)));
+        let words: Vec<_> = text.split(' ').collect();
+        let settings = words[3..].iter().filter_map(|pair| pair.split_once('='));
+        let annotations: Map<_, _> =
+            settings.map(|(key, value)| (format!("belay.dev/{key}"), json!(value))).collect();
+
+        let container = json!({ "name": "app", "image": format!("r.example/{}", words[2]) });
+        let pod = json!({ "template": { "spec": { "containers": [container] } } });
+        let (api_version, spec) = match words[0] {
+            "CronJob" => ("batch/v1", json!({ "jobTemplate": { "spec": pod } })),
+            _ => ("apps/v1", pod),
+        };
+        let object = json!({
+            "apiVersion": api_version, "kind": words[0], "spec": spec,
+            "metadata": { "name": words[1], "namespace": "shop", "annotations": annotations },
+        });
+        ImageUse::find_all(&serde_json::from_value(object).unwrap(), &AnnotationPrefix::default())
+    }
+
+    fn describe(choice: GroupChoice<'_>) -> String {
+        match choice {
+            GroupChoice::Own { new_group, relatives } => {
+                format!("own {}: {}", new_group.as_deref().unwrap_or("stays"), relatives.join(" "))
+            }
+            GroupChoice::Shared(SharedGroup { member, is_new, settings, surplus, .. }) => {
+                let added = settings.iter().map(|(key, value)| format!("{key}={value}"));
+                let words: Vec<_> =
+                    added.chain(surplus.iter().map(|key| format!("{key}-"))).collect();
+                let verb = if is_new { "founds with" } else { "joins" };
+                let text = format!("{verb} {}: {}", member.name, words.join(" "));
+                text.replace("repo=oci://r.example/till range=^4", "follow")
+            }
+        }
+    }
+
+    #[rstest]
+    #[case::alone("", &["Deployment shop other:4.1.0"], "own cronjob-sums: ")]
+    #[case::a_lone_workload("", &["Deployment web till:4.1.0 follow min-age=1h bake=5m"], "founds with web: follow min-age=1h group=web")]
+    #[case::another_digest("", &["Deployment web till:4.1.0# follow"], "founds with web: follow group=web")]
+    #[case::a_taken_name("", &["Deployment web till:4.1.0 follow", "Deployment ui ui:1 group=web"], "founds with web: follow group=web-2")]
+    #[case::one_group("", &["Deployment a till:4.1.0 follow group=g", "Deployment b till:4.1.0 follow group=g"], "joins a: follow group=g")]
+    #[case::it_was_observed(" follow mode=observe", &["Deployment a till:4.1.0 follow group=g"], "joins a: follow group=g mode-")]
+    #[case::two_lone_ones("", &["Deployment a till:4.1.0 follow", "Deployment b till:4.1.0 follow"], "own cronjob-sums: deployment/a deployment/b")]
+    #[case::two_groups("", &["Deployment a till:4.1.0 follow group=g", "Deployment b till:4.1.0 follow group=h"], "own cronjob-sums: deployment/a deployment/b")]
+    #[case::another_tag("", &["Deployment web till:4.2.0 follow"], "own cronjob-sums: deployment/web")]
+    #[case::observed("", &["Deployment web till:4.1.0 follow mode=observe"], "own cronjob-sums: deployment/web")]
+    #[case::not_followed("", &["Deployment web till:4.1.0"], "own cronjob-sums: deployment/web")]
+    #[case::it_has_another_group(" group=h", &["Deployment a till:4.1.0 follow group=g"], "own stays: deployment/a")]
+    #[case::only_it_has_a_group(" group=h", &["Deployment a till:4.1.0 follow"], "founds with a: follow group=h")]
+    fn a_cron_job_joins_only_one_followed_workload_or_group(
+        #[case] settings: &str,
+        #[case] others: &[&str],
+        #[case] expected: &str,
+    ) {
+        let cron_job = workload(&format!("CronJob sums till:4.1.0{settings}"));
+        let others: Vec<_> = others.iter().flat_map(|text| workload(text)).collect();
+
+        let choice = GroupChoice::find(&cron_job[0], &others).unwrap();
+
+        assert_eq!(describe(choice), expected);
+    }
+
+    #[test]
+    fn a_deployment_gets_no_group() {
+        let others = workload("Deployment web till:4.1.0 follow");
+        assert!(GroupChoice::find(&workload("Deployment mail till:4.1.0")[0], &others).is_none());
+    }
+}

@@ -1,0 +1,78 @@
+//! What the steps for a CronJob say about its group.
+
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+
+use super::{notes::name_some, steps::Step};
+use crate::{
+    connect::Cluster,
+    facts::outdated::{GroupChoice, ImageUse, SharedGroup},
+};
+
+/// The sentences for the introduction of the steps.
+pub(super) fn explain(choice: &GroupChoice<'_>) -> Vec<String> {
+    let (new_group, relatives) = match choice {
+        GroupChoice::Own { new_group, relatives } => (new_group, relatives),
+        GroupChoice::Shared(SharedGroup { name, member, .. }) => {
+            return vec![format!(
+                "The CronJob has the same image as {}, so it gets the same settings, and both are \
+                 in the group {name}. They then get each version together, and go back together.",
+                member.workload()
+            )];
+        }
+    };
+
+    let mut sentences = Vec::new();
+    if new_group.is_some() {
+        sentences.push(
+            "They give the CronJob a group of its own, so no pod tries a version before its Jobs \
+             get it."
+                .to_owned(),
+        );
+    }
+    if !relatives.is_empty() {
+        sentences.push(format!(
+            "The same image repository is used by {}. If the CronJob must run the version of such \
+             a workload, give both the same group and the same settings.",
+            name_some(relatives)
+        ));
+    } else if new_group.is_some() {
+        sentences.push(
+            "If it shares its image with another workload, give both the same group and the same \
+             settings instead."
+                .to_owned(),
+        );
+    }
+    sentences
+}
+
+/// Gives the group to a workload that has none. That comes first, because the CronJob alone would
+/// take a version that no pod has tried.
+pub(super) fn add_member(
+    group: &SharedGroup<'_>,
+    cron_job: &ImageUse,
+    prefix: &AnnotationPrefix,
+    cluster: &Cluster,
+) -> Option<Step> {
+    if !group.is_new {
+        return None;
+    }
+    let SharedGroup { name, member, .. } = group;
+    let workload = member.workload();
+    let key = prefix.key(AnnotationKey::Group);
+
+    let Some(release) = &member.setup.helm_release else {
+        let text = format!("Put {workload} into that group. Add the annotation to its file too:");
+        let annotate = cluster.kubectl(format!("annotate {workload} {key}={}", quote(name)));
+        return Some(Step::new(text, [annotate]));
+    };
+    let upgrade = if cron_job.setup.helm_release.as_ref() == Some(release) {
+        "The upgrade below applies it"
+    } else {
+        "Then upgrade that release as usual, with the program belay"
+    };
+    let text = format!(
+        "Put {workload} into that group. In the values or the chart of the release {release}, add \
+         this beside its other annotations for Belay. {upgrade}:"
+    );
+    Some(Step::new(text, [format!("{key}: {}", serde_json::Value::from(name.as_str()))]))
+}
