@@ -57,10 +57,6 @@ fn after_keel(writer: Writer, steps: &str) -> Case {
 #[case::twice("apply 1.0.0, apply 1.0.0", "1.2.0")]
 #[case::a_race("pipe 1.1.0", "1.2.0")]
 #[case::a_race_deploys_nothing("pipe 1.1.0, apply 1.0.0", "1.2.0")]
-#[case::after_the_mode_observe(
-    "mode observe, apply 1.3.0, mode apply, publish 1.4.0, apply 1.3.0",
-    "1.4.0"
-)]
 #[case::old_releases_are_deleted(
     "limit 3, publish 1.3.0, publish 1.4.0, publish 1.5.0, publish 1.6.0, apply 1.0.0",
     "1.6.0"
@@ -94,6 +90,13 @@ fn a_person_still_goes_back_with_a_file(
 fn an_undo_is_not_what_the_file_says(#[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer) {
     let mut case = after_keel(writer, "undo 1.1.0, publish 1.3.0, apply 1.0.0");
     assert_eq!((case.live(), case.block("v1.3.0")), (image("1.3.0"), None));
+}
+
+#[test]
+fn after_the_mode_observe_the_file_names_what_kubectl_has_deployed_meanwhile() {
+    let steps = "mode observe, apply 1.3.0, mode apply, publish 1.4.0, apply 1.3.0";
+    let mut case = after_keel(CLIENT_SIDE, steps);
+    assert_eq!((case.live(), case.status().blocked.len()), (image("1.4.0"), 0));
 }
 
 /// kubectl has deployed 1.0.0, and Keel 1.1.0, before Belay's first update.

@@ -434,8 +434,10 @@ async fn runs_at_once_leave_one_whole_report_and_nothing_else() -> Result<()> {
     for number in 0..12 {
         // Each reports about another container of the manifest: longer and shorter ones.
         let input = WEB_MANIFEST.replace("name: app", &format!("name: {}", "x".repeat(number + 1)));
-        let belay =
-            Belay::at(&server.url(), "shop")?.env("XDG_STATE_HOME", state.path()).input(input);
+        let belay = Belay::at(&server.url(), "shop")?
+            .arg("--report=text")
+            .env("XDG_STATE_HOME", state.path())
+            .input(input);
         running.push(belay.start()?);
     }
     let mut reports = Vec::new();
