@@ -36,6 +36,7 @@ mod hostile;
 mod judge;
 mod keda;
 mod migration;
+mod neighbours;
 mod news;
 mod notes;
 mod outcome;
