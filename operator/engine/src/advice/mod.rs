@@ -9,6 +9,7 @@ mod explanation;
 mod failure;
 mod own_chart;
 mod placeholders;
+mod pods;
 mod steps;
 mod suggestion;
 
@@ -23,6 +24,7 @@ pub use self::{
     },
     own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES, reminder_after},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
+    pods::step_for_pods,
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},
     suggestion::{ShownStep, Suggestion},
 };

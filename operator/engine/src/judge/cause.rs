@@ -16,6 +16,9 @@ use super::{
 };
 use crate::annotations::ContainerName;
 
+/// How many characters of a quotation show that a message has it.
+const MAX_COMPARED: usize = 150;
+
 /// Why pods fail or are missing. Its text changes only when the cause does, so that a stored status
 /// is not written again for each restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -226,6 +229,27 @@ impl PodCause {
         match self {
             Self::Container(cause) => Some(cause),
             _ => None,
+        }
+    }
+
+    /// Whether a message already quotes what Kubernetes reports, so that it need not be repeated.
+    pub fn is_quoted_in(&self, message: &str) -> bool {
+        // A stored message may have been cut.
+        let has =
+            |words: &str| message.contains(&words.chars().take(MAX_COMPARED).collect::<String>());
+        match self {
+            Self::Container(ContainerCause { pod, container, failure, .. }) => {
+                let words = match failure {
+                    ContainerFailure::Crash { exit, .. } => exit.as_deref().unwrap_or(pod),
+                    ContainerFailure::CleanExit => pod,
+                    ContainerFailure::CannotStart { status, .. } if !has(status) => return false,
+                    ContainerFailure::CannotStart { message, .. } => message,
+                };
+                has(&format!(" {container} ")) && has(words)
+            }
+            Self::Unschedulable { message, .. } | Self::NotCreated { message, .. } => has(message),
+            Self::NotStarted { waits_for, .. } => has(waits_for),
+            _ => has(&self.to_string()),
         }
     }
 

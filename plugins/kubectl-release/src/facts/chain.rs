@@ -9,11 +9,12 @@
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
     annotations::AnnotationKey,
+    conditions::ConditionStatus,
     reasons::HealthyReason,
     target::{CandidateStatus, Gate, Note, ProgressingReason, TargetStatus, UpdateStep},
 };
 use belay_engine::{
-    advice::{Explanation, explain, is_block},
+    advice::{Explanation, IN_PLACE_FOR_NEXT_JOB, explain, is_block},
     annotations::Source,
     history::{condition, is_same_tag, last_activation, tag},
 };
@@ -21,7 +22,7 @@ use jiff::Timestamp;
 
 use super::{
     age,
-    diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
+    diagnosis::{CauseOrigin, Diagnosis, Severity},
     history::has_never_started,
     live::{LiveWorkload, MANUAL_SOURCE, shorten_digest},
     obstacle::{note_message, selected_candidate},
@@ -31,6 +32,7 @@ use super::{
 };
 use crate::{print::Icon, read::Snapshot};
 
+pub const NO_POD_IS_READY: &str = "No pod is ready.";
 const NO_PROBLEM: &str = "no known problem";
 const WORKLOAD_UNKNOWN: &str = "unknown: the workload could not be read";
 
@@ -83,6 +85,11 @@ struct ChainInputs<'a> {
 
 impl ChainInputs<'_> {
     fn title(&self) -> String {
+        let state = self.describe_state();
+        if self.diagnosis.has_no_ready_pod { format!("{state} {NO_POD_IS_READY}") } else { state }
+    }
+
+    fn describe_state(&self) -> String {
         let target = self.snapshot.qualified_name();
         if let Some(outage) = self.snapshot.outage() {
             return format!("{target} is Unknown: {}.", outage.description);
@@ -131,7 +138,12 @@ impl ChainInputs<'_> {
                 format!("{target} has not moved to {wanted}{duration}; it {verb} {running}.")
             }
             _ if cause.origin == CauseOrigin::Pod => {
-                format!("{target} {verb} {running}, but a pod has a problem.")
+                let problem = if self.diagnosis.pods.are_missing() {
+                    "pods are missing"
+                } else {
+                    "a pod has a problem"
+                };
+                format!("{target} {verb} {running}, but {problem}.")
             }
             _ => {
                 let duration = self.duration_suffix(state.since);
@@ -140,8 +152,7 @@ impl ChainInputs<'_> {
         };
 
         match instead.as_deref() {
-            None => title,
-            Some([]) => format!("{title} No pod is ready."),
+            None | Some([]) => title,
             Some(serving) => format!("{title} Only pods of {} are ready.", serving.join(" and ")),
         }
     }
@@ -158,6 +169,10 @@ impl ChainInputs<'_> {
             }
             _ => format!("is moving to {wanted}"),
         }
+    }
+
+    fn is_cron_job(&self) -> bool {
+        self.live.is_some_and(|live| !live.has_replicas())
     }
 
     fn is_manual(&self) -> bool {
@@ -229,14 +244,20 @@ impl ChainInputs<'_> {
     fn link(&self, step: UpdateStep) -> Link {
         let source_error = note_message(self.status, Note::SourceUnread);
         let (icon, text) = match (&self.diagnosis.cause, source_error) {
-            (Some(cause), _) if cause.step == step => {
-                (cause.severity.icon(), self.describe_cause(cause))
+            (Some(cause), _) if cause.step == step => (cause.severity.icon(), cause.sentence()),
+            // The pods of the running version can fail while the next one waits at an earlier step.
+            _ if step == UpdateStep::Rollout && !self.pod_suffix().is_empty() => {
+                (Icon::Bad, self.describe_replicas())
             }
             (Some(cause), _) if cause.step < step => (Icon::None, self.describe_not_reached(step)),
             // If the source could not be read, "no newer release" would be a guess.
             (_, Some(why)) if step == UpdateStep::Policy => {
                 (Icon::Warn, format!("{}: {why}", Note::SourceUnread))
             }
+            _ if step == UpdateStep::Image && self.diagnosis.pods.cannot_pull() => {
+                (Icon::Warn, "a pod cannot pull it".to_owned())
+            }
+            _ if step == UpdateStep::Rollout => (self.rollout_icon(), self.describe_replicas()),
             _ => (Icon::Good, self.describe_passed(step)),
         };
 
@@ -247,19 +268,29 @@ impl ChainInputs<'_> {
         Link { step, icon, text }
     }
 
-    fn describe_cause(&self, cause: &Cause) -> String {
-        let pod = if cause.step == UpdateStep::Rollout { self.pod_suffix() } else { String::new() };
-        cause.sentence() + &pod
+    /// The icon of the rollout, if the cause is at a later step or there is none. It is a tick only
+    /// if the row shows no problem.
+    fn rollout_icon(&self) -> Icon {
+        let pods = &self.diagnosis.pods;
+        let severity = self.diagnosis.cause.as_ref().map(|cause| cause.severity);
+        let has_problem = pods.has_fault()
+            || (pods.lacks_pods() && severity == Some(Severity::Broken))
+            || pause::has_problem(self.status, self.now);
+
+        if has_problem {
+            Icon::Warn
+        } else if pods.lacks_pods() {
+            Icon::Busy
+        } else {
+            Icon::Good
+        }
     }
 
-    /// Describes a pod's problem, unless the cause names that pod.
+    /// Describes the error that the pods report, unless the cause has it.
     fn pod_suffix(&self) -> String {
-        let Some(pod) = &self.diagnosis.troubled_pod else { return String::new() };
-        let cause = self.diagnosis.cause.as_ref();
-        if cause.is_some_and(|cause| cause.message.contains(&pod.line.name)) {
-            return String::new();
-        }
-        format!("; {}", pod.line.sentence())
+        let message = self.diagnosis.cause.as_ref().map_or("", |cause| &cause.message);
+        let fault = self.diagnosis.pods.fault_missing_from(message);
+        fault.map(|fault| format!("; {fault}")).unwrap_or_default()
     }
 
     fn describe_passed(&self, step: UpdateStep) -> String {
@@ -376,10 +407,10 @@ impl ChainInputs<'_> {
         let Some(release) = self.snapshot.active_release() else {
             return "no version has been judged yet".to_owned();
         };
-        let healthy = condition(release, "Healthy");
-        let verdict = match healthy.map(|healthy| healthy.status.as_str()) {
-            Some("True") => "was found healthy",
-            Some("False") => "has failed",
+        let verdict = match condition(release, "Healthy").map(ConditionStatus::of) {
+            Some(ConditionStatus::True) if self.is_cron_job() => IN_PLACE_FOR_NEXT_JOB,
+            Some(ConditionStatus::True) => "was found healthy",
+            Some(ConditionStatus::False) => "has failed",
             _ => "has not been judged yet",
         };
         format!("{} {verdict}", tag(release))
@@ -389,6 +420,10 @@ impl ChainInputs<'_> {
     fn health_details(&self) -> Option<String> {
         let healthy = condition(self.snapshot.active_release()?, "Healthy")?;
         if healthy.message.is_empty() {
+            // The reason describes a bake, which a CronJob does not have.
+            if self.is_cron_job() {
+                return None;
+            }
             return explain::<HealthyReason>(&healthy.reason).map(Explanation::clause);
         }
         Some(healthy.message.clone())

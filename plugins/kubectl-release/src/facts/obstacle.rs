@@ -15,6 +15,8 @@ use belay_api::{
 pub use belay_engine::advice::is_block;
 use belay_engine::{
     advice::{Explanation, Placeholders, PodName, Suggestion, explain, stuck_candidate},
+    annotations::ContainerName,
+    judge::{ContainerFacts, Problem},
     order::Order,
     reverted::find_revert,
     slim::Pod,
@@ -23,7 +25,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 use super::{
-    pods::{PodLine, pod_facts},
+    pods::{PodLine, followed_names, pod_facts, put_followed_first},
     summary::TargetSummary,
 };
 use crate::read::{Snapshot, slim::ReplicaSet};
@@ -198,24 +200,39 @@ pub struct TroubledPod {
     pub line: PodLine,
     /// The container that has the problem.
     pub container: Option<String>,
+    /// Whether that container has run and crashed.
+    pub has_crashed: bool,
+    is_followed: bool,
 }
 
 impl TroubledPod {
     /// Finds the pods with a problem. Pods of a Deployment's older revisions are left out, because
     /// they are about to be deleted. Those of a StatefulSet count: they can block its rollout.
+    /// The pods in which a followed container fails come first.
     pub fn find_all(snapshot: &Snapshot) -> Vec<Self> {
-        newest_pods(snapshot).filter_map(Self::from_pod).collect()
+        let followed = followed_names(snapshot);
+        let mut pods: Vec<_> =
+            newest_pods(snapshot).filter_map(|pod| Self::from_pod(pod, &followed)).collect();
+        pods.sort_by_key(|pod| !pod.is_followed);
+        pods
     }
 
-    fn from_pod(pod: &Pod) -> Option<Self> {
-        let line = PodLine::from_pod(pod);
+    fn from_pod(pod: &Pod, followed: &[ContainerName]) -> Option<Self> {
+        let line = PodLine::from_pod(pod, followed);
         if !line.has_problem() {
             return None;
         }
 
-        let facts = pod_facts(pod);
+        let mut facts = pod_facts(pod);
+        put_followed_first(&mut facts.containers, followed);
         let troubled = facts.containers.iter().find(|container| container.summary().is_some());
-        Some(Self { line, container: troubled.map(|container| container.name.name.clone()) })
+        Some(Self {
+            line,
+            container: troubled.map(|container| container.name.name.clone()),
+            has_crashed: troubled
+                .is_some_and(|container| container.problem() == Some(Problem::Crash)),
+            is_followed: troubled.is_some_and(|container| followed.contains(&container.name)),
+        })
     }
 
     pub fn name(&self) -> PodName<'_> {
@@ -249,6 +266,8 @@ impl TroubledPod {
 pub struct UnreadyPod {
     pub name: String,
     pub since: Timestamp,
+    /// The container whose log to read, if another one has not run yet and so has none.
+    pub only_log: Option<String>,
 }
 
 impl UnreadyPod {
@@ -261,8 +280,15 @@ impl UnreadyPod {
         });
         let oldest = unready.min_by_key(|pod| pod.created)?;
         let since = oldest.ready_changed.unwrap_or(oldest.created);
-        (now.duration_since(since) >= Self::USUAL_START)
-            .then_some(Self { name: oldest.name, since })
+        let have_all_run = oldest.containers.iter().all(ContainerFacts::has_run);
+        let running = oldest.containers.iter().filter(|container| container.running);
+        let only_log = running.min_by_key(|container| container.ready).filter(|_| !have_all_run);
+        let only_log = only_log.map(|container| container.name.name.clone());
+        (now.duration_since(since) >= Self::USUAL_START).then_some(Self {
+            name: oldest.name,
+            since,
+            only_log,
+        })
     }
 }
 

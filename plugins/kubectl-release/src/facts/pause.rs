@@ -10,6 +10,8 @@ use jiff::Timestamp;
 use super::{age, summary::find_true};
 use crate::read::Snapshot;
 
+const NOTES: [Note; 3] = [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue];
+
 /// Says what is paused for which version: `ScaledObject web, scale-in held for v1.1.0`.
 pub fn describe(pause: &PauseStatus, snapshot: &Snapshot) -> String {
     let effect = match pause.mode.known() {
@@ -40,6 +42,12 @@ pub fn describe_expiry(pause: &PauseStatus, now: Timestamp) -> String {
     }
 }
 
+/// Whether the pause is overdue, or the status has a note about a pause.
+pub fn has_problem(status: &TargetStatus, now: Timestamp) -> bool {
+    status.pause.as_ref().is_some_and(|pause| is_overdue(pause, now))
+        || NOTES.iter().any(|note| find_true(&status.conditions, *note).is_some())
+}
+
 /// Describes the pause, and any notes about it, in one sentence.
 pub fn describe_with_notes(
     status: &TargetStatus,
@@ -51,7 +59,7 @@ pub fn describe_with_notes(
         let expiry = describe_expiry(pause, now);
         parts.push(format!("{}, {expiry}", describe(pause, snapshot)));
     }
-    for note in [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue] {
+    for note in NOTES {
         if let Some(condition) = find_true(&status.conditions, note) {
             parts.push(format!("{}: {}", condition.reason, condition.message));
         }

@@ -1,10 +1,14 @@
 //! Summarizes a pod's status and problems. A problem is shown at once, so that users need not wait
 //! for the rollout's deadline to learn of it.
 
-use belay_engine::{judge::PodFacts, slim::Pod};
+use belay_engine::{
+    annotations::ContainerName,
+    judge::{ContainerFacts, PodFacts},
+    slim::Pod,
+};
 use jiff::Timestamp;
 
-use crate::print::Icon;
+use crate::{print::Icon, read::Snapshot};
 
 /// A one-line summary of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,8 +28,10 @@ pub struct PodLine {
 const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
 
 impl PodLine {
-    pub fn from_pod(pod: &Pod) -> Self {
-        let facts = pod_facts(pod);
+    /// If several containers have a problem, the line names one of the `followed` ones.
+    pub fn from_pod(pod: &Pod, followed: &[ContainerName]) -> Self {
+        let mut facts = pod_facts(pod);
+        put_followed_first(&mut facts.containers, followed);
         let PodState { icon, status, info } = PodState::from_pod(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let container = first_problem(&facts).map(|problem| problem.container);
@@ -59,6 +65,19 @@ pub(super) fn pod_facts(pod: &Pod) -> PodFacts {
     // Only the operator's verdict depends on which template a pod comes from.
     let is_new = true;
     PodFacts::from_pod(pod, is_new)
+}
+
+/// The containers whose image Belay sets.
+pub fn followed_names(snapshot: &Snapshot) -> Vec<ContainerName> {
+    let names = snapshot.status().into_iter().flat_map(|status| &status.containers);
+    names.filter_map(|name| name.parse().ok()).collect()
+}
+
+/// Moves the followed containers that have a problem to the front. The others keep their order.
+pub(super) fn put_followed_first(containers: &mut [ContainerFacts], followed: &[ContainerName]) {
+    containers.sort_by_key(|container| {
+        !(followed.contains(&container.name) && container.problem().is_some())
+    });
 }
 
 struct ContainerProblem<'a> {
@@ -173,7 +192,7 @@ mod tests {
             "spec": {"containers": [{"name": "app"}]},
         });
         pod["status"] = status;
-        PodLine::from_pod(&serde_json::from_value(pod).unwrap())
+        PodLine::from_pod(&serde_json::from_value(pod).unwrap(), &[])
     }
 
     fn container(state: Value, last: Value, restarts: i32) -> Value {

@@ -53,7 +53,7 @@ pub fn serving_instead(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option
 
 fn serves(pod: &Pod) -> bool {
     let facts = pod_facts(pod);
-    facts.ready && !facts.deleting && !PodLine::from_pod(pod).has_problem()
+    facts.ready && !facts.deleting && !PodLine::from_pod(pod, &[]).has_problem()
 }
 
 fn image_of<'p>(pod: &'p Pod, container_name: &str) -> Option<&'p str> {

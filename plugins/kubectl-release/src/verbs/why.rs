@@ -162,6 +162,9 @@ impl WhyReport {
         {
             self.add_row("note", Icon::Warn, stuck.line.clone());
         }
+        if let Some(doubt) = &diagnosis.doubt_about_block {
+            self.add_row("block", Icon::Warn, doubt.clone());
+        }
         for problem in diagnosis.setup_faults() {
             self.add_row("setup", Icon::Warn, problem.message.clone());
         }

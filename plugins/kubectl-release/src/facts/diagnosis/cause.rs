@@ -8,12 +8,13 @@ use belay_api::{
     annotations::{AnnotationKey, Mode},
     conditions::TargetCondition,
     gates::WaitReason,
-    reasons::{HeldReason, TargetReadyReason},
+    reasons::{HealthyReason, HeldReason, TargetReadyReason},
     target::{Attention, Gate, Note, ProgressingReason, StalledReason, UpdateStep},
 };
 use belay_engine::{
     advice::{Explanation, explain},
     history::{is_unavailable, last_activation, tag},
+    judge::PodCause,
 };
 
 use super::evidence::Evidence;
@@ -64,7 +65,7 @@ pub enum CauseOrigin {
     Progress,
     /// Pods are starting outside a rollout, as after a scale-up.
     StartingPods,
-    /// A pod of the newest revision has a problem.
+    /// A pod of the newest revision has a problem, or none can be created.
     Pod,
     /// The target's condition `Held`.
     Hold,
@@ -147,20 +148,39 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| from_state(evidence))
         .or_else(|| why_read_only(evidence.status).map(observing))
         .or_else(|| from_progress(evidence))
+        // An outage matters more than whatever keeps the next version away.
+        .or_else(|| from_pods(evidence).filter(|_| evidence.has_no_ready_pod()))
         .or_else(|| from_hold(evidence))
         .or_else(|| from_rollback(evidence))
         .or_else(|| from_candidate(evidence))
         .or_else(|| from_selection(evidence))
-        .or_else(|| evidence.troubled_pod.map(from_pod))
+        .or_else(|| from_pods(evidence))
         .or_else(|| from_starting_pods(evidence))
         .or_else(|| from_observe_mode(evidence))?;
 
+    if let Some(about_pods) = missing_words_about_pods(evidence, &cause) {
+        cause.message = format!("{}; {about_pods}", cause.text());
+    }
     if let Some(change) = evidence.template_change()
         && !cause.message.contains(change)
     {
         cause.message = format!("{}; {change}", cause.text());
     }
     Some(Cause { upcoming_action: describe_wait(evidence), ..cause })
+}
+
+/// What is wrong with the pods now, if the cause should say that and does not. A stored message may
+/// be about an earlier failure, or come from an operator that did not quote the pods.
+fn missing_words_about_pods(evidence: &Evidence<'_>, cause: &Cause) -> Option<String> {
+    match cause.origin {
+        CauseOrigin::Pod => None,
+        CauseOrigin::Progress => evidence.pods.fault_missing_from(&cause.message),
+        _ if evidence.has_failed() || evidence.has_no_ready_pod() => {
+            evidence.pods.cause_missing_from(&cause.message)
+        }
+        _ if cause.step >= UpdateStep::Rollout => evidence.pods.fault_missing_from(&cause.message),
+        _ => None,
+    }
 }
 
 fn from_stall(evidence: &Evidence<'_>) -> Option<Cause> {
@@ -193,28 +213,52 @@ fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
     let step = reason.step()?;
 
     // A pod's problem is more specific than these reasons, and does not change during a crash loop.
-    if let Some(pod) = evidence.troubled_pod
-        && matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
+    if matches!(reason, FirstSight | Rolling | Baking | RollingBack | Restoring)
+        && let Some(cause) = from_pods(evidence)
     {
+        return Some(cause);
+    }
+
+    let has_problem = has_rollout_problem(evidence.state)
+        || (step >= UpdateStep::Rollout && evidence.pods.has_fault());
+    let severity = if has_problem { Severity::Broken } else { Severity::Busy };
+    let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.reason_text);
+    let detail = match &evidence.unready_pod {
+        Some(pod) if reason == Rolling => {
+            let age = age::format_between(pod.since, evidence.now);
+            Some(format!("pod {} has been unready for {age}", pod.name))
+        }
+        _ if matches!(reason, Rolling | RollingBack | Restoring) && !has_problem => {
+            evidence.pods.describe_wait_for_new_pod()
+        }
+        _ => None,
+    };
+    let message = match detail {
+        Some(detail) if progressing.message.is_empty() => detail,
+        Some(detail) => format!("{}; {detail}", progressing.message),
+        None => progressing.message.clone(),
+    };
+    Some(cause.with_message(&message).explained_by::<ProgressingReason>())
+}
+
+/// The error that the pods or the workload report, if they report one.
+fn from_pods(evidence: &Evidence<'_>) -> Option<Cause> {
+    if let Some(pod) = &evidence.pods.troubled {
         return Some(from_pod(pod));
     }
 
-    let severity =
-        if has_rollout_problem(evidence.state) { Severity::Broken } else { Severity::Busy };
-    let cause = Cause::new(CauseOrigin::Progress, severity, step, &progressing.reason_text);
-    let message = match &evidence.unready_pod {
-        Some(pod) if reason == Rolling => {
-            let age = age::format_between(pod.since, evidence.now);
-            let unready = format!("pod {} has been unready for {age}", pod.name);
-            if progressing.message.is_empty() {
-                unready
-            } else {
-                format!("{}; {unready}", progressing.message)
-            }
-        }
-        _ => progressing.message.clone(),
+    let fault = evidence.pods.fault()?;
+    let reason = match fault {
+        PodCause::NotCreated { is_quota: true, .. } => Some(HealthyReason::QuotaExceeded),
+        PodCause::NotCreated { is_quota: false, .. } => Some(HealthyReason::AdmissionDenied),
+        // The container is Ready between two crashes.
+        PodCause::Container(_) => Some(HealthyReason::CrashLoopBackOff),
+        _ => None,
     };
-    Some(cause.with_message(&message).explained_by::<ProgressingReason>())
+    let name = reason.map_or(Note::PodProblem.as_str(), NamedValue::as_str);
+    let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, UpdateStep::Rollout, name);
+    let explanation = reason.map(Explanation::from_reason);
+    Some(Cause { explanation, ..cause.with_message(&fault.to_string()) })
 }
 
 fn from_pod(pod: &TroubledPod) -> Cause {
@@ -227,11 +271,17 @@ fn from_pod(pod: &TroubledPod) -> Cause {
 fn from_starting_pods(evidence: &Evidence<'_>) -> Option<Cause> {
     let state = evidence.state;
     let is_progressing = state.reason == Some(TargetReadyReason::Progressing);
+    let origin = CauseOrigin::StartingPods;
+    // The operator reports missing pods only after a minute.
+    if state.is_ready() && evidence.has_no_ready_pod() {
+        let reason = TargetReadyReason::Progressing.as_str();
+        let cause = Cause::new(origin, Severity::Busy, UpdateStep::Rollout, reason);
+        return Some(cause.with_message("its pods are not available yet"));
+    }
     if !is_progressing || state.progressing.is_some() || state.message.is_empty() {
         return None;
     }
 
-    let origin = CauseOrigin::StartingPods;
     let cause = Cause::new(origin, Severity::Busy, UpdateStep::Rollout, &state.reason_text);
     Some(cause.with_message(&state.message).explained_by::<TargetReadyReason>())
 }
@@ -356,5 +406,6 @@ fn describe_wait(evidence: &Evidence<'_>) -> Option<String> {
 fn fails_fast(evidence: &Evidence<'_>) -> bool {
     let setting =
         evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::FailFast));
-    setting == Some("true") && evidence.troubled_pod.is_some_and(|pod| pod.container.is_some())
+    setting == Some("true")
+        && evidence.pods.troubled.as_ref().is_some_and(|pod| pod.container.is_some())
 }

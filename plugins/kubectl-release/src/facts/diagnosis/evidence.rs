@@ -2,16 +2,22 @@
 
 use belay_api::{
     AnnotationPrefix,
-    reasons::TargetReadyReason,
-    target::{StalledReason, TargetStatus},
+    reasons::{ActiveReason, TargetReadyReason},
+    target::{Gate, StalledReason, TargetStatus},
 };
-use belay_engine::{advice::Placeholders, notes::template_change};
+use belay_engine::{
+    advice::Placeholders,
+    history::{self, is_same_tag, is_written_by_other, last_activation, open_activation, tag},
+    notes::{has_foreign_rollout, template_change},
+};
 use jiff::Timestamp;
 
+use super::PodFindings;
 use crate::{
     facts::{
         live::LiveWorkload,
-        obstacle::{StuckRelease, TroubledPod, UnreadyPod},
+        obstacle::{StuckRelease, UnreadyPod},
+        serving::serving_versions,
         summary::TargetSummary,
     },
     read::Snapshot,
@@ -28,7 +34,7 @@ pub(super) struct Evidence<'a> {
     /// Why the target is `RolledBack`, if it is.
     pub rollback_reason: Option<&'a str>,
     pub stuck_release: Option<&'a StuckRelease>,
-    pub troubled_pod: Option<&'a TroubledPod>,
+    pub pods: &'a PodFindings,
     pub unready_pod: Option<UnreadyPod>,
     /// The names to put into suggested commands.
     pub placeholders: Placeholders<'a>,
@@ -46,6 +52,52 @@ impl Evidence<'_> {
         replicas.is_some_and(|replicas| replicas.wanted > 0 && replicas.available == 0)
     }
 
+    /// Whether no pod serves. A pod that is Ready between two crashes does not count, and one that
+    /// only waits for `minReadySeconds` does.
+    pub(super) fn has_no_ready_pod(&self) -> bool {
+        match serving_versions(self.snapshot, self.prefix) {
+            Some(serving) => serving.is_empty() && (self.has_no_pod() || self.state.is_unsettled()),
+            None => self.has_no_pod(),
+        }
+    }
+
+    /// Whether a rollout is unfinished that somebody other than Belay has begun.
+    pub(super) fn is_in_foreign_rollout(&self) -> bool {
+        let is_own = self.snapshot.active_release().is_some_and(|active| {
+            open_activation(active).is_some_and(|run| run.verdict.is_none())
+                && !is_written_by_other(active)
+                && history::reason(active, "Active") != Some(ActiveReason::Baseline)
+        });
+        // Somebody may also change the template while Belay's own rollout has no verdict.
+        let has_changed = template_change(&self.status.conditions).is_some();
+        let is_unfinished = self.pods.rollout.is_unfinished();
+        has_foreign_rollout(self.status) || (is_unfinished && (!is_own || has_changed))
+    }
+
+    /// A version that has run and is blocked for good, and the earlier one that now fails too.
+    pub(super) fn doubtful_block(&self) -> Option<(&str, &str)> {
+        let active = self.snapshot.active_release()?;
+        if !self.has_failed() && self.pods.crashed().is_none() {
+            return None;
+        }
+
+        let is_permanent = |version: &str| {
+            let mut blocks = self.status.blocked.iter();
+            blocks.any(|block| block.until.is_none() && is_same_tag(&block.from, version))
+        };
+        let has_run = |version: &str| {
+            let mut releases = self.snapshot.releases.values();
+            releases.any(|release| tag(release) == version && last_activation(release).is_some())
+        };
+        let blocked = self.status.candidates.iter().find(|candidate| {
+            candidate.known_gate() == Some(Gate::Blocked)
+                && candidate.tag != tag(active)
+                && is_permanent(&candidate.tag)
+                && has_run(&candidate.tag)
+        })?;
+        Some((&blocked.tag, tag(active)))
+    }
+
     /// Whether the operator reports that pods or their rollout have failed.
     pub(super) fn has_failed(&self) -> bool {
         use StalledReason::{Broken, RollbackFailed, StuckPod};
@@ -56,7 +108,7 @@ impl Evidence<'_> {
 
     /// Whether pods fail or do not come up, or none serves.
     pub(super) fn is_in_trouble(&self) -> bool {
-        let has_bad_pod = self.troubled_pod.is_some() || self.unready_pod.is_some();
+        let has_bad_pod = self.pods.has_fault() || self.unready_pod.is_some();
         has_bad_pod || self.has_failed() || self.has_no_pod()
     }
 

@@ -9,24 +9,29 @@
 
 mod cause;
 mod evidence;
+mod pods;
 mod remark;
 mod steps;
 
 use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::TargetStatus};
 pub use belay_engine::advice::Retry;
-use belay_engine::advice::{ShownStep, Steps};
+use belay_engine::{
+    advice::{ShownStep, Steps},
+    notes::template_change,
+};
 use jiff::Timestamp;
 
 use self::evidence::Evidence;
 pub use self::{
     cause::{Cause, CauseOrigin, Severity},
+    pods::PodFindings,
     remark::Remark,
 };
 use super::{
     changes::Changes,
     explanation::{Placeholders, collect_placeholders},
     history::rollback_cause,
-    obstacle::{StuckRelease, TroubledPod, UnreadyPod},
+    obstacle::{StuckRelease, UnreadyPod},
     setup::{self, SetupProblem},
     summary::TargetSummary,
 };
@@ -41,8 +46,11 @@ pub struct Diagnosis {
     pub rollback_reason: Option<String>,
     /// A newer release that does not deploy unless somebody acts.
     pub stuck_release: Option<StuckRelease>,
-    /// The first pod of the newest revision that has a problem.
-    pub troubled_pod: Option<TroubledPod>,
+    pub pods: PodFindings,
+    /// Whether the workload should have pods, and none serves.
+    pub has_no_ready_pod: bool,
+    /// Says that a version which is blocked for good may not be at fault.
+    pub doubt_about_block: Option<String>,
     /// What the operator lacks for this target.
     pub setup_problems: Vec<SetupProblem>,
     pub remarks: Vec<Remark>,
@@ -50,7 +58,8 @@ pub struct Diagnosis {
     pub next_steps: Vec<ShownStep>,
     /// How to deploy a blocked version again. That is a person's choice, and never a next step.
     pub retry: Option<Retry>,
-    /// The latest changes of the pod template, if pods fail or none serves.
+    /// The latest changes of the pod template, if pods fail, none serves, or a rollout that Belay
+    /// did not begin is unfinished.
     pub changes: Option<Changes>,
 }
 
@@ -61,7 +70,7 @@ impl Diagnosis {
         let status = snapshot.status().unwrap_or(&no_status);
         let state = TargetSummary::from_status(snapshot.status());
         let live = snapshot.live(prefix);
-        let troubled_pod = TroubledPod::find_all(snapshot).into_iter().next();
+        let pods = PodFindings::new(snapshot, prefix, now);
         let stuck_release = StuckRelease::from_status(status);
         let rollback_reason = if state.reason == Some(TargetReadyReason::RolledBack) {
             Some(rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()))
@@ -77,10 +86,10 @@ impl Diagnosis {
             live: live.as_ref(),
             rollback_reason: rollback_reason.as_deref(),
             stuck_release: stuck_release.as_ref(),
-            troubled_pod: troubled_pod.as_ref(),
+            pods: &pods,
             unready_pod: UnreadyPod::find(snapshot, now),
             placeholders: Placeholders {
-                pod: troubled_pod.as_ref().map(TroubledPod::name),
+                pod: pods.crashed(),
                 ..collect_placeholders(snapshot, prefix, now)
             },
             now,
@@ -90,20 +99,25 @@ impl Diagnosis {
         let setup_problems = setup::find_problems(snapshot, prefix);
         let remarks = remark::collect(&evidence);
         let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup_problems);
-        let is_unproven = evidence.template_change().is_some();
-        let changes = evidence.is_in_trouble().then(|| Changes::find(snapshot, is_unproven, now));
+        let changes = find_changes(&evidence);
+        let has_no_ready_pod = evidence.has_no_ready_pod();
+        let doubt_about_block = evidence.doubtful_block().map(|(blocked, running)| {
+            format!("the blocked {blocked} may not be at fault, because {running} fails too")
+        });
 
         Self {
             state,
             cause,
             rollback_reason,
             stuck_release,
-            troubled_pod,
+            pods,
+            has_no_ready_pod,
+            doubt_about_block,
             setup_problems,
             remarks,
             next_steps: next,
             retry,
-            changes: changes.flatten(),
+            changes,
         }
     }
 
@@ -113,5 +127,21 @@ impl Diagnosis {
     }
 }
 
+fn find_changes(evidence: &Evidence<'_>) -> Option<Changes> {
+    let is_in_trouble = evidence.is_in_trouble();
+    if !is_in_trouble && !evidence.is_in_foreign_rollout() {
+        return None;
+    }
+
+    let is_unproven = template_change(&evidence.status.conditions).is_some();
+    let changes = Changes::find(evidence.snapshot, is_unproven, evidence.now)?;
+    // The first rollout of a workload has changed nothing.
+    let is_quiet =
+        !is_in_trouble && evidence.state.is_first_rollout() && changes.entries.is_empty();
+    (!is_quiet).then_some(changes)
+}
+
+#[cfg(test)]
+mod failure_tests;
 #[cfg(test)]
 pub(super) mod tests;

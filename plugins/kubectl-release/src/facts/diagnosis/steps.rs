@@ -9,8 +9,9 @@ use belay_api::{
     target::StalledReason,
 };
 use belay_engine::{
-    advice::{Adviser, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block},
+    advice::{Adviser, Retry, step_for_pods, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block},
     history,
+    judge::PodCause,
 };
 
 use super::{
@@ -35,6 +36,8 @@ const GO_BACK: &str = "to go back at once:";
 const GO_BACK_IF_SLOW: &str = "if its pods usually start sooner, go back with:";
 const READ_FIRST: NextStep =
     NextStep::Advice("read the log and the latest changes of the pod template");
+/// The same if no container has a log.
+const READ_CHANGES: NextStep = NextStep::Advice("read the latest changes of the pod template");
 
 pub(super) fn find(
     evidence: &Evidence<'_>,
@@ -74,17 +77,26 @@ pub(super) fn find(
     }
 
     if let Some(cause) = cause {
+        let is_about_pods = matches!(cause.origin, CauseOrigin::Pod | CauseOrigin::Progress);
+        let shows_fault = is_about_pods || evidence.has_no_ready_pod();
+        if shows_fault && evidence.pods.has_fault() && !is_incident(evidence) {
+            proposed.extend(step_for_cause_in_pods(evidence));
+        }
         proposed.extend(for_cause(evidence, &adviser, cause));
-        if can_end_failing_update(evidence) {
-            let lead = if evidence.troubled_pod.is_some() { GO_BACK } else { GO_BACK_IF_SLOW };
+        if can_end_failing_update(evidence) && !is_incident(evidence) {
+            let lead = if evidence.pods.troubled.is_some() { GO_BACK } else { GO_BACK_IF_SLOW };
             proposed.extend([Suggestion::Warning(lead.to_owned()), NextStep::RollBack.into()]);
         }
     }
     proposed.extend(for_stuck_release(evidence, &adviser, &proposed));
 
     let mut steps = adviser.make_safe(complete_upgrades(proposed, evidence));
-    if let Some(ordered) = order_for_incident(evidence, &adviser, &steps.next) {
+    if is_incident(evidence) {
+        let ordered = order_for_incident(evidence, &adviser, &steps.next);
         steps.next = evidence.placeholders.show_all(ordered);
+    }
+    if let Some(retry) = retry_of_doubtful_block(evidence, &steps.next) {
+        steps.retry = Some(retry);
     }
     if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
         && skips_a_hook(evidence)
@@ -114,44 +126,84 @@ fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec
     completed
 }
 
-/// Once a version has its verdict or the pod template has changed, its image is only one of several
-/// possible causes. So the steps that do no harm come first, and a rollback gets its condition.
+fn step_for_cause_in_pods(evidence: &Evidence<'_>) -> Option<Suggestion> {
+    // Every pod waits for a moment before it starts.
+    let cause = evidence.pods.cause.as_ref().filter(|cause| cause.is_fault() || evidence.has_failed());
+    step_for_pods(cause?, &evidence.snapshot.namespace)
+}
+
+/// The command that allows a blocked version which may not be at fault, unless it is a next step.
+fn retry_of_doubtful_block(evidence: &Evidence<'_>, next: &[ShownStep]) -> Option<Retry> {
+    let (blocked, _) = evidence.doubtful_block()?;
+    let allow = Suggestion::for_version(NextStep::Allow, blocked);
+    if next.iter().any(|step| step.suggestion == allow) {
+        return None;
+    }
+    Some(Retry { tag: blocked.to_owned(), command: evidence.placeholders.show(&allow)? })
+}
+
+/// Whether pods fail although the version has its verdict, or after the pod template has changed.
+/// The image is then only one of several possible causes.
+fn is_incident(evidence: &Evidence<'_>) -> bool {
+    let last_run = evidence.snapshot.active_release().and_then(history::last_activation);
+    let Some(last_run) = last_run else { return false };
+    let has_failed = last_run.verdict.is_some() && evidence.has_failed();
+    (has_failed || evidence.template_change().is_some())
+        && evidence.stall() != Some(StalledReason::StuckPod)
+}
+
+/// In an incident, the steps that do no harm come first, and a rollback gets its condition.
 fn order_for_incident(
     evidence: &Evidence<'_>,
     adviser: &Adviser<'_>,
     steps: &[ShownStep],
-) -> Option<Vec<Suggestion>> {
-    let active = evidence.snapshot.active_release()?;
-    let has_verdict = history::last_activation(active)?.verdict.is_some();
-    let first = match evidence.template_change() {
-        _ if evidence.stall() == Some(StalledReason::StuckPod) => return None,
-        Some(_) => UNDO_CHANGE,
-        None if has_verdict && evidence.has_failed() => READ_FIRST,
-        None => return None,
-    };
+) -> Vec<Suggestion> {
+    let own_step = step_for_cause_in_pods(evidence);
+    let log = command_for_log(evidence);
 
-    let mut ordered = vec![first.into()];
+    let mut ordered = Vec::new();
+    // Until those pods are gone, no other step has any effect.
+    if matches!(evidence.pods.cause, Some(PodCause::OnlyEndedPods { .. })) {
+        ordered.extend(own_step.clone());
+    }
+    if evidence.template_change().is_some() {
+        ordered.push(UNDO_CHANGE.into());
+    } else if own_step.is_none() {
+        ordered.push(if log.is_some() { READ_FIRST } else { READ_CHANGES }.into());
+    }
     ordered.extend(adviser.step_for_other_container().map(Suggestion::from));
-    if evidence.troubled_pod.is_some_and(|pod| pod.line.status == "CrashLoopBackOff") {
-        ordered.push(NextStep::PodLogs.into());
-    } else if let Some(pod) = &evidence.unready_pod {
-        let pod = in_namespace(&pod.name, evidence.placeholders.namespace);
-        ordered.push(Suggestion::Kubectl(format!("kubectl logs {pod} --all-containers")));
+    ordered.extend(own_step);
+    ordered.extend(log);
+
+    if let Some(active) = evidence.snapshot.active_release() {
+        let has_verdict = history::last_activation(active).is_some_and(|run| run.verdict.is_some());
+        let has_rollback_failed = evidence.stall() == Some(StalledReason::RollbackFailed);
+        let may_go_back = has_verdict && can_roll_back(evidence) && !has_rollback_failed;
+        if may_go_back || can_end_failing_update(evidence) {
+            let condition = format!("if {} is at fault:", history::tag(active));
+            ordered.extend([Suggestion::Warning(condition), NextStep::RollBack.into()]);
+        }
     }
 
-    let has_rollback_failed = evidence.stall() == Some(StalledReason::RollbackFailed);
-    let may_go_back = has_verdict && can_roll_back(evidence) && !has_rollback_failed;
-    if may_go_back || can_end_failing_update(evidence) {
-        let condition = format!("if {} is at fault:", history::tag(active));
-        ordered.extend([Suggestion::Warning(condition), NextStep::RollBack.into()]);
-    }
-
-    let others = steps.iter().filter(|step| {
-        !step.suggestion.is(NextStep::RollBack)
-            && ![GO_BACK, GO_BACK_IF_SLOW].contains(&&*step.text)
-    });
+    let others = steps.iter().filter(|step| !step.suggestion.is(NextStep::RollBack));
     ordered.extend(others.map(|step| step.suggestion.clone()));
-    Some(ordered)
+    ordered
+}
+
+/// The command that shows the log of a container which fails, if that has ever run.
+fn command_for_log(evidence: &Evidence<'_>) -> Option<Suggestion> {
+    if evidence.placeholders.pod.is_some() {
+        return Some(NextStep::PodLogs.into());
+    }
+
+    // If a container cannot start, the logs of the others explain nothing.
+    let pod = evidence.unready_pod.as_ref().filter(|_| evidence.pods.troubled.is_none())?;
+    let containers = match &pod.only_log {
+        Some(container) => format!("-c {}", quote(container)),
+        None => "--all-containers".to_owned(),
+    };
+    let name = in_namespace(&pod.name, evidence.placeholders.namespace);
+    Some(Suggestion::Kubectl(format!("kubectl logs {name} {containers}")))
 }
 
 /// Whether a pod of Belay's own update is failing, and a rollback would spare the wait for the
@@ -163,7 +215,7 @@ fn can_end_failing_update(evidence: &Evidence<'_>) -> bool {
     let on_failure =
         evidence.live.and_then(|live| live.annotation(evidence.prefix, AnnotationKey::OnFailure));
 
-    (evidence.troubled_pod.is_some() || evidence.unready_pod.is_some())
+    (evidence.pods.troubled.is_some() || evidence.unready_pod.is_some())
         && is_unjudged_update
         && on_failure != Some(OnFailure::Stop.as_str())
         && can_roll_back(evidence)

@@ -282,16 +282,16 @@ fn saying_ready(mut scene: Scene, message: &str) -> Scene {
 
 /// 0.3.0 and then 0.4.0 have been healthy.
 #[rstest]
-#[case::no_change(failed(), "read the log", true)]
+#[case::no_change(failed(), "read the latest", true)]
 #[case::a_change(failed().saying(CHANGED), "if that change came before", true)]
 #[case::a_stored_suspect(failed().saying(OLD_SUSPECT), "if that change came before", true)]
-#[case::no_progress(stalled(StalledReason::Broken), "read the log", true)]
+#[case::no_progress(stalled(StalledReason::Broken), "read the latest", true)]
 #[case::no_pod_for_a_minute(
     saying_ready(Scene::progressing(ProgressingReason::Rolling), CHANGED).without_pods(),
     "if that change came before",
     true
 )]
-#[case::a_rollback_has_failed(stalled(StalledReason::RollbackFailed), "read the log", false)]
+#[case::a_rollback_has_failed(stalled(StalledReason::RollbackFailed), "read the latest", false)]
 #[case::a_stuck_pod(
     saying_ready(stalled(StalledReason::StuckPod), CHANGED).note(Note::NextCommand, "kubectl delete pod cart-0"),
     "kubectl delete pod",

@@ -12,12 +12,23 @@ use crate::facts::{
 };
 
 /// Describes the Release to roll back to, such as `1.9.1, which last ran for 3d and was healthy`.
-pub(super) fn describe_destination(release: &Release, now: Timestamp) -> String {
+pub(super) fn describe_destination(
+    release: &Release,
+    live: &LiveWorkload,
+    now: Timestamp,
+) -> String {
     let entry = HistoryEntry::without_rollbacks(release);
     let version = entry.with_label(&entry.tag);
     let Some(last) = last_activation(release) else {
         return format!("{version}, which has never run here");
     };
+
+    let end = last.end_time.as_ref().map_or(now, |time| time.0);
+    let duration = age::format_between(last.start_time.0, end);
+    // A CronJob's verdict does not come from a pod.
+    if !live.has_replicas() && history::verdict(last) == Some(Verdict::Healthy) {
+        return format!("{version}, which was last in place for {duration}");
+    }
 
     let outcome = match history::verdict(last) {
         Some(Verdict::Healthy) => "was healthy",
@@ -26,9 +37,6 @@ pub(super) fn describe_destination(release: &Release, now: Timestamp) -> String 
     };
     let has_worked_before = history::is_proven(release) && !history::is_healthy(release);
     let before = if has_worked_before { ", but has worked before" } else { "" };
-
-    let end = last.end_time.as_ref().map_or(now, |time| time.0);
-    let duration = age::format_between(last.start_time.0, end);
     format!("{version}, which last ran for {duration} and {outcome}{before}")
 }
 

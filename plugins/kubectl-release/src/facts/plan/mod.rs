@@ -95,7 +95,7 @@ fn plan_member(
     let containers = followed_containers(snapshot, live, prefix);
     let will_block = foresee_block(&observed, &settings, now, from, to);
     Ok(RollbackPreview {
-        destination: describe_destination(to, now),
+        destination: describe_destination(to, live, now),
         changes: image_changes(&containers, to),
         block: will_block.then(|| describe_block(live, prefix, from)),
         ..preview

@@ -21,6 +21,8 @@ use std::{io, net::Ipv4Addr, sync::Arc};
 use jiff::Timestamp;
 use tokio::net::TcpListener;
 
+#[cfg(test)]
+pub(crate) use self::target_page::tests::diagnosis_on_page;
 use self::{args::DashboardArgs, guard::RequestGuard};
 use super::display::DisplayOptions;
 use crate::{Cluster, Error, Exit, Session, cli::global::GlobalArgs, out::Environment};

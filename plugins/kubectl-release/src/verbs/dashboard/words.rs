@@ -54,6 +54,8 @@ pub(super) fn describe_progress(reason: Option<ProgressingReason>) -> String {
         Some(ProgressingReason::Baking) => {
             "Belay is watching whether the new pods stay up".to_owned()
         }
+        // The meaning of this reason says that new pods are starting, but none may exist yet.
+        Some(ProgressingReason::Rolling) => "a rollout is under way".to_owned(),
         Some(ProgressingReason::RollingBack) => "Belay is rolling back".to_owned(),
         Some(ProgressingReason::Migrating) => "the migration is running".to_owned(),
         Some(reason) => Explanation::from_reason(reason).clause(),

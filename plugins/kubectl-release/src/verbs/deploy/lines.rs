@@ -46,7 +46,10 @@ pub(super) fn plan(
     };
     let rolls_back =
         target.annotation(AnnotationKey::OnFailure).is_none_or(|action| action == "rollback");
-    let on_failure = if rolls_back {
+    let is_cron_job = |member| members.live(member).is_some_and(|live| !live.has_replicas());
+    let on_failure = if members.all.iter().all(is_cron_job) {
+        "it stays in place: no pod tries it before the next Job, and Belay does not watch Jobs"
+    } else if rolls_back {
         "Belay rolls back"
     } else {
         "it stays in place, because of the setting on-failure"

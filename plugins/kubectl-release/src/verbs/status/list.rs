@@ -6,7 +6,10 @@ use belay_api::{
     AnnotationPrefix, NextStep,
     target::{Gate, Note, ProgressingReason, UpdateStep},
 };
-use belay_engine::advice::{Placeholders, Suggestion};
+use belay_engine::{
+    advice::{Placeholders, Suggestion},
+    legacy,
+};
 use belay_ownership::Identity;
 use kube::ResourceExt as _;
 
@@ -177,9 +180,18 @@ fn describe_failing_rollout(listed: &ListedTarget, summary: &TargetSummary) -> O
     let status = listed.status()?;
     let progress = summary.progressing.as_ref()?;
     // The operator notes a crash loop only after several restarts.
-    let about_a_pod = Some(progress.message.as_str()).filter(|message| {
-        message.starts_with("pod ") && progress.reason != Some(ProgressingReason::Unschedulable)
-    });
+    let about_a_pod = note_message(status, Note::PodProblem)
+        .or_else(|| legacy::is_about_pod(&progress.message).then_some(&progress.message));
+    // These reasons are about the cluster, and not about the version.
+    let is_about_cluster = matches!(
+        progress.reason,
+        Some(
+            ProgressingReason::Unschedulable
+                | ProgressingReason::QuotaExceeded
+                | ProgressingReason::AdmissionDenied
+        )
+    );
+    let about_a_pod = about_a_pod.filter(|_| !is_about_cluster);
     let problem = note_message(status, Note::CrashLoop).or(about_a_pod)?;
     Some(format!("{} is failing: {problem}", status.current.as_ref()?.tag.as_ref()?))
 }

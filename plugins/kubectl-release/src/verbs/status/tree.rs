@@ -8,7 +8,7 @@ use super::view::TargetView;
 use crate::{
     facts::{
         obstacle::{TroubledPod, is_owned_by_replica_set},
-        pods::PodLine,
+        pods::{PodLine, followed_names},
     },
     print::{Icon, Line, Table},
     read::{collect::revision, slim::ReplicaSet},
@@ -65,7 +65,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
     let pods = view.snapshot.pods.items();
     let sets = shown_replica_sets(view, options);
     if sets.is_empty() {
-        rows.extend(pod_rows(pods.iter(), ""));
+        rows.extend(pod_rows(view, pods.iter(), ""));
         return rows;
     }
 
@@ -76,7 +76,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
         rows.push(replica_set_row(set, is_new, is_last));
         if is_new || options.shows_all_revisions {
             let pods_of_set = pods.iter().filter(|pod| is_owned_by_replica_set(pod, set));
-            rows.extend(pod_rows(pods_of_set, if is_last { "   " } else { "│  " }));
+            rows.extend(pod_rows(view, pods_of_set, if is_last { "   " } else { "│  " }));
         }
     }
     rows
@@ -125,8 +125,13 @@ fn branch(indent: &str, is_last: bool) -> String {
     format!("{indent}{}", if is_last { "└─ " } else { "├─ " })
 }
 
-fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<TreeRow> {
-    let mut pods: Vec<_> = pods.map(PodLine::from_pod).collect();
+fn pod_rows<'p>(
+    view: &TargetView<'_>,
+    pods: impl Iterator<Item = &'p Pod>,
+    indent: &str,
+) -> Vec<TreeRow> {
+    let followed = followed_names(view.snapshot);
+    let mut pods: Vec<_> = pods.map(|pod| PodLine::from_pod(pod, &followed)).collect();
     pods.sort_by_key(|pod| (pod.created, pod.name.clone()));
     let count = pods.len();
 

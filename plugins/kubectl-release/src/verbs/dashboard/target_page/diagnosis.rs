@@ -4,7 +4,10 @@ use belay_api::target::Gate;
 
 use super::{Badge, PageInputs};
 use crate::{
-    facts::diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
+    facts::{
+        chain::NO_POD_IS_READY,
+        diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
+    },
     print::Icon,
     verbs::dashboard::words::{describe_gate, describe_progress, describe_state, sentence},
 };
@@ -52,9 +55,12 @@ impl PageInputs<'_> {
         let asks_for_approval =
             matches!(cause.origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. });
         let icon = if asks_for_approval { Icon::Warn } else { cause.severity.icon() };
-        let heading = Badge::new(icon, heading(cause));
+        let heading = Badge::new(icon, heading(cause, diagnosis));
 
         let mut sentences = Vec::new();
+        if diagnosis.has_no_ready_pod {
+            sentences.push(NO_POD_IS_READY.to_owned());
+        }
         // The heading and the steps say all about an approval.
         if !asks_for_approval {
             sentences.push(sentence(&cause.message));
@@ -76,6 +82,9 @@ impl PageInputs<'_> {
             let unclear = diagnosis.stuck_release.iter().filter(|stuck| stuck.gated.is_none());
             warnings.extend(unclear.map(|stuck| stuck.line.clone()));
         }
+        let message = diagnosis.cause.as_ref().map_or("", |cause| &cause.message);
+        warnings.extend(diagnosis.pods.fault_missing_from(message));
+        warnings.extend(diagnosis.doubt_about_block.clone());
         warnings.extend(self.view.reverted().map(|reverted| reverted.line));
         warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));
         warnings.extend(snapshot.left_behind.iter().map(ToString::to_string));
@@ -91,7 +100,7 @@ impl PageInputs<'_> {
     }
 }
 
-fn heading(cause: &Cause) -> String {
+fn heading(cause: &Cause, diagnosis: &Diagnosis) -> String {
     let text = match &cause.origin {
         CauseOrigin::Candidate { tag, gate } => return format!("{tag} {}", describe_gate(*gate)),
         CauseOrigin::Progress => return sentence(&describe_progress(cause.reason.parse().ok())),
@@ -99,6 +108,7 @@ fn heading(cause: &Cause) -> String {
         CauseOrigin::StartingPods => "The pods are not available yet",
         CauseOrigin::State if cause.severity == Severity::Broken => "The workload is failing",
         CauseOrigin::State => "The state is unknown",
+        CauseOrigin::Pod if diagnosis.pods.are_missing() => "Pods are missing",
         CauseOrigin::Pod => "A pod is failing",
         CauseOrigin::Hold => "Updates are on hold",
         CauseOrigin::Rollback => "The last update was rolled back",

@@ -1,7 +1,10 @@
 //! A target's pods, grouped by the version that they run.
 
 use super::{Badge, PageInputs};
-use crate::facts::{pods::PodLine, serving::pods_by_version};
+use crate::facts::{
+    pods::{PodLine, followed_names},
+    serving::pods_by_version,
+};
 
 /// The pods that run one version.
 pub(super) struct PodGroup {
@@ -20,13 +23,15 @@ impl PageInputs<'_> {
     pub(super) fn pods(&self) -> Vec<PodGroup> {
         let Some(followed) = self.first_container() else { return Vec::new() };
 
+        let names = followed_names(self.snapshot);
         let mut groups = Vec::new();
         for (version, pods) in pods_by_version(self.snapshot, &self.prefix).unwrap_or_default() {
-            let rows = pods.into_iter().map(PodLine::from_pod).map(|line| PodRow {
-                name: line.name,
-                state: Badge::new(line.icon, line.status),
-                info: line.info,
-            });
+            let rows =
+                pods.into_iter().map(|pod| PodLine::from_pod(pod, &names)).map(|line| PodRow {
+                    name: line.name,
+                    state: Badge::new(line.icon, line.status),
+                    info: line.info,
+                });
             groups.push(PodGroup { version, pods: rows.collect() });
         }
         groups.sort_by_key(|group| group.version != followed.version());

@@ -79,6 +79,18 @@ fn html(snapshot: &Snapshot, can_act: bool) -> String {
     render(&TargetPage::new(snapshot, permissions, &options())).unwrap()
 }
 
+/// The heading and the sentences of the diagnosis at the top of a target's page.
+pub(crate) fn diagnosis_on_page(snapshot: &Snapshot, now: jiff::Timestamp) -> String {
+    let permissions = Permissions {
+        may_patch_workload: false,
+        may_patch_releases: false,
+        may_create_rollbacks: false,
+    };
+    let page = TargetPage::new(snapshot, permissions, &DisplayOptions { now, ..options() });
+    let diagnosis = page.diagnosis.unwrap();
+    format!("{}: {}", diagnosis.heading.text, diagnosis.sentences.join(" "))
+}
+
 #[test]
 fn text_from_the_cluster_stays_text() {
     let html = html(&snapshot("\"><marquee>\u{202e}", "Approval"), true);

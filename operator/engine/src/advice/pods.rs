@@ -1,0 +1,54 @@
+//! The step that helps against a cause in the pods.
+
+use belay_api::{
+    NamedValue, NextStep,
+    reasons::{ContainersStartedReason, HealthyReason},
+    shell::quote,
+};
+
+use super::Suggestion;
+use crate::judge::{ContainerFailure, PodCause, Problem};
+
+const CHECK_MEMORY: NextStep =
+    NextStep::Advice("check the container's memory limit, and how much memory it needs");
+
+/// The step that belongs to a cause. A crash or an unready pod has none, because only the log can
+/// say what helps.
+pub fn step_for_pods(cause: &PodCause, namespace: &str) -> Option<Suggestion> {
+    let step = match cause {
+        PodCause::Container(cause) => step_for_container(&cause.failure),
+        PodCause::Unschedulable { .. } => first_step(HealthyReason::Unschedulable),
+        PodCause::NotCreated { is_quota: true, .. } => first_step(HealthyReason::QuotaExceeded),
+        PodCause::NotCreated { is_quota: false, .. } => first_step(HealthyReason::AdmissionDenied),
+        PodCause::NotStarted { .. } => first_step(ContainersStartedReason::EnvironmentNotReady),
+        PodCause::OnlyEndedPods { pods } => return Some(delete_pods(pods, namespace)),
+        PodCause::NotReady { .. } | PodCause::OldPodStopping { .. } | PodCause::NoPod => None,
+    };
+    step.map(Suggestion::from)
+}
+
+fn step_for_container(failure: &ContainerFailure) -> Option<NextStep> {
+    match failure {
+        ContainerFailure::Crash { is_out_of_memory: true, .. } => Some(CHECK_MEMORY),
+        ContainerFailure::Crash { .. } | ContainerFailure::CleanExit => None,
+        ContainerFailure::CannotStart { problem, .. } => match problem {
+            Problem::ImagePull | Problem::InvalidImageName => {
+                first_step(HealthyReason::ImagePullFailed)
+            }
+            Problem::Config | Problem::ImageCannotRun => {
+                first_step(HealthyReason::CreateContainerConfigError)
+            }
+            Problem::Runtime => first_step(ContainersStartedReason::EnvironmentNotReady),
+            Problem::Crash => None,
+        },
+    }
+}
+
+fn first_step(reason: impl NamedValue) -> Option<NextStep> {
+    reason.steps().first().copied()
+}
+
+fn delete_pods(pods: &[String], namespace: &str) -> Suggestion {
+    let names: Vec<_> = pods.iter().map(|pod| quote(pod)).collect();
+    Suggestion::Kubectl(format!("kubectl delete pod {} -n {}", names.join(" "), quote(namespace)))
+}

@@ -1,0 +1,304 @@
+//! Crosses each way in which pods fail with each moment at which they can, and checks what `why`,
+//! the dashboard and the chat then say. The operator's real rules write the status.
+
+#[path = "../../../../../../operator/engine/tests/common/events.rs"]
+mod events;
+mod pods;
+mod world;
+
+use belay_api::{AnnotationPrefix, target::StalledReason};
+use belay_engine::notification::EventKind;
+use rstest::rstest;
+
+use self::{
+    pods::{NO_NODE, NO_PULL, NO_QUOTA, NO_SECRET, Way},
+    world::World,
+};
+use super::Diagnosis;
+use crate::{
+    facts::chain::Chain,
+    print::Icon,
+    read::{Fact, Snapshot, UnknownReason},
+    verbs::dashboard::diagnosis_on_page,
+};
+
+const MINUTE: usize = 60;
+const DELETE_PODS: &str = "kubectl delete pod web-a web-b -n shop";
+const CANNOT_HELP: &str = "a new release cannot help";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Moment {
+    BelaysRollout,
+    Bake,
+    AfterVerdict,
+    HelmsRollout,
+    AfterFailedRollback,
+}
+
+/// What people must be told about a way to fail.
+struct Expected {
+    /// Kubernetes' own words.
+    quote: &'static str,
+    /// The start of the step that belongs to the cause.
+    step: &'static str,
+    has_log: bool,
+}
+
+fn expected(way: Way) -> Expected {
+    let (quote, step, has_log) = match way {
+        Way::Crash | Way::BothCrash => {
+            ("exit code 3 (Error)", "kubectl logs web-new -n shop -c main --previous", true)
+        }
+        Way::SidecarCrashes => {
+            ("exit code 1 (Error)", "kubectl logs web-new -n shop -c envoy --previous", true)
+        }
+        Way::OutOfMemory => ("OOMKilled", "check the container's memory limit", true),
+        Way::MissingSecret => (NO_SECRET, "check the Secret", false),
+        Way::FailedPull => (NO_PULL, "check the image and the pull secret", false),
+        Way::Quota => (NO_QUOTA, "raise the quota", false),
+        Way::NoNode => (NO_NODE, "add capacity", false),
+        Way::NeverReady => ("ready", "", true),
+        Way::NoPod => ("2 pods that have ended", DELETE_PODS, false),
+        Way::SlowStop => ("the old pod web-old to stop", "", false),
+    };
+    Expected { quote, step, has_log }
+}
+
+/// Belay has updated to 1.1.0, which has been healthy for a while.
+fn updated() -> World {
+    let mut world = World::new();
+    world.publish("v1.1.0");
+    world.pass(5 * MINUTE);
+    world
+}
+
+/// Lets the pods begin to fail at that moment, and returns before the next verdict or alarm.
+fn fail(way: Way, moment: Moment) -> World {
+    let mut world = match moment {
+        Moment::AfterVerdict | Moment::HelmsRollout => updated(),
+        _ => World::new(),
+    };
+
+    match moment {
+        Moment::BelaysRollout | Moment::AfterFailedRollback => {
+            world.doom(Some(way));
+            world.publish("v1.1.0");
+        }
+        Moment::Bake => {
+            world.publish("v1.1.0");
+            world.pass(20);
+            world.break_pod(way);
+        }
+        Moment::AfterVerdict => world.break_pod(way),
+        Moment::HelmsRollout => {
+            world.doom(Some(way));
+            world.upgrade_with_helm("128Mi");
+        }
+    }
+
+    if moment == Moment::AfterFailedRollback {
+        world.pass(25 * MINUTE);
+        let stall = Report::new(&world).diagnosis.state.stalled.and_then(|stalled| stalled.reason);
+        assert_eq!(stall, Some(StalledReason::RollbackFailed));
+    } else {
+        world.pass(20);
+    }
+    world
+}
+
+/// What `why` and the dashboard show.
+#[derive(Debug)]
+struct Report {
+    chain: Chain,
+    cause: String,
+    steps: Vec<String>,
+    dashboard: String,
+    diagnosis: Diagnosis,
+}
+
+impl Report {
+    fn new(world: &World) -> Self {
+        Self::from_snapshot(&world.snapshot(), world)
+    }
+
+    fn from_snapshot(snapshot: &Snapshot, world: &World) -> Self {
+        let prefix = AnnotationPrefix::default();
+        let diagnosis = Diagnosis::new(snapshot, &prefix, world.now());
+        Self {
+            chain: Chain::new(snapshot, &prefix, &diagnosis, world.now()),
+            cause: diagnosis.cause.as_ref().map(super::Cause::text).unwrap_or_default(),
+            steps: diagnosis.next_steps.iter().map(|step| step.text.clone()).collect(),
+            dashboard: diagnosis_on_page(snapshot, world.now()),
+            diagnosis,
+        }
+    }
+
+    fn position_of_step(&self, words: &str) -> Option<usize> {
+        self.steps.iter().position(|step| step.contains(words))
+    }
+
+    #[track_caller]
+    fn assert_names_cause(&self, way: Way) {
+        let Expected { quote, step, has_log } = expected(way);
+        let Self { chain, cause, steps, dashboard, .. } = self;
+        let shown = format!("{chain:#?}\n{steps:#?}\n{dashboard}");
+
+        assert!(chain.title.ends_with("No pod is ready."), "{shown}");
+        assert!(dashboard.contains("No pod is ready."), "{shown}");
+        assert!(cause.contains(quote) && dashboard.contains(quote), "{shown}");
+        let failing = chain.links.iter().find(|link| matches!(link.icon, Icon::Bad | Icon::Busy) && link.text.contains(cause));
+        assert!(failing.is_some(), "{shown}");
+        for link in chain.links.iter().filter(|link| link.icon == Icon::Good) {
+            assert!(!link.text.contains(quote) && !link.text.contains("0 available"), "{shown}");
+        }
+        if matches!(way, Way::Quota | Way::NoPod | Way::SlowStop) {
+            assert!(!shown.contains("starting"), "{shown}");
+        }
+
+        if !step.is_empty() {
+            let own_step = self.position_of_step(step).unwrap_or_else(|| panic!("{shown}"));
+            let rollback = self.position_of_step("kubectl release rollback");
+            assert!(rollback.is_none_or(|rollback| own_step < rollback), "{shown}");
+        }
+        let reads_log = self.position_of_step("kubectl logs").or(self.position_of_step("the log"));
+        assert!(has_log || reads_log.is_none(), "{shown}");
+
+        if way == Way::BothCrash {
+            assert_names_main_first(cause);
+        }
+        assert!(way == Way::SidecarCrashes || !shown.contains(CANNOT_HELP), "{shown}");
+    }
+}
+
+#[track_caller]
+fn assert_names_main_first(text: &str) {
+    let main = text.find("main").unwrap_or_else(|| panic!("{text}"));
+    assert!(text.find("envoy").is_none_or(|sidecar| main < sidecar), "{text}");
+}
+
+fn alarms(world: &World) -> Vec<String> {
+    let alarms = world.chat.iter().filter(|event| event.kind == EventKind::Unavailable);
+    alarms.map(|alarm| alarm.cause.clone().unwrap_or_default()).collect()
+}
+
+/// Checks one cell: at first, when the failure has lasted, and after the operator has restarted.
+fn check(way: Way, moment: Moment) {
+    let mut world = fail(way, moment);
+    // A pod that has been unready for only some seconds is still starting.
+    if way == Way::NeverReady {
+        world.pass(20);
+    }
+    Report::new(&world).assert_names_cause(way);
+
+    // A verdict ends these two moments.
+    if matches!(moment, Moment::BelaysRollout | Moment::Bake) {
+        return;
+    }
+
+    world.pass(12 * MINUTE);
+    let report = Report::new(&world);
+    report.assert_names_cause(way);
+    let is_sidecar_blamed = report.position_of_step(CANNOT_HELP).is_some();
+    assert_eq!(is_sidecar_blamed, way == Way::SidecarCrashes, "{:#?}", report.steps);
+
+    let alarms = alarms(&world);
+    let [alarm] = alarms.as_slice() else { panic!("{alarms:#?}") };
+    assert!(alarm.contains(expected(way).quote), "{alarm}");
+    if way == Way::BothCrash {
+        assert_names_main_first(alarm);
+    }
+
+    // Somebody who may not read pods learns the cause from the stored status.
+    let snapshot = Snapshot { pods: Fact::Unknown(UnknownReason::NotAsked), ..world.snapshot() };
+    let Report { cause, chain, .. } = Report::from_snapshot(&snapshot, &world);
+    assert!(cause.contains(expected(way).quote), "{cause}");
+    assert!(chain.title.ends_with("No pod is ready."), "{}", chain.title);
+
+    let (status, writes) = (world.status.clone(), world.status_writes);
+    for are_pods_pending in [false, true, false] {
+        world.are_pods_pending = are_pods_pending;
+        world.pass(MINUTE);
+        assert_eq!(world.status, status);
+    }
+    assert_eq!(world.status_writes, writes);
+}
+
+#[rstest]
+fn the_cause_stays_in_sight(
+    #[values(
+        Way::Crash,
+        Way::OutOfMemory,
+        Way::MissingSecret,
+        Way::FailedPull,
+        Way::Quota,
+        Way::NoNode,
+        Way::NeverReady,
+        Way::SidecarCrashes,
+        Way::BothCrash
+    )]
+    way: Way,
+    #[values(
+        Moment::BelaysRollout,
+        Moment::Bake,
+        Moment::AfterVerdict,
+        Moment::HelmsRollout,
+        Moment::AfterFailedRollback
+    )]
+    moment: Moment,
+) {
+    check(way, moment);
+}
+
+/// Kubernetes waits for old pods only in a rollout, so the other two moments cannot occur.
+#[rstest]
+fn the_cause_stays_in_sight_if_there_is_no_pod_at_all(
+    #[values(Way::NoPod, Way::SlowStop)] way: Way,
+    #[values(Moment::BelaysRollout, Moment::HelmsRollout, Moment::AfterFailedRollback)]
+    moment: Moment,
+) {
+    check(way, moment);
+}
+
+#[rstest]
+#[case::ended_pods(Way::NoPod, 1)]
+#[case::slow_stop(Way::SlowStop, 0)]
+#[case::slow_start(Way::NeverReady, 0)]
+fn only_ended_pods_raise_the_alarm_before_the_deadline(
+    #[case] way: Way,
+    #[case] count: usize,
+    #[values(Moment::BelaysRollout, Moment::HelmsRollout)] moment: Moment,
+) {
+    let mut world = fail(way, moment);
+    world.add_policy();
+    assert_eq!(alarms(&world), [""; 0]);
+
+    world.pass(4 * MINUTE);
+    assert_eq!(alarms(&world).len(), count, "{:#?}", world.chat);
+    assert!(world.snapshot().rollbacks.items().is_empty());
+}
+
+#[test]
+fn a_blocked_version_may_not_be_at_fault_if_the_earlier_one_fails_later() {
+    let mut world = updated();
+    world.add_policy();
+    world.break_pod(Way::OutOfMemory);
+    world.pass(10 * MINUTE);
+    let Diagnosis { doubt_about_block, rollback_reason, .. } = Report::new(&world).diagnosis;
+    assert!(rollback_reason.is_some());
+    assert_eq!(doubt_about_block, None);
+
+    world.break_pod(Way::OutOfMemory);
+    world.pass(5 * MINUTE);
+
+    let report = Report::new(&world);
+    report.assert_names_cause(Way::OutOfMemory);
+    let doubt = "the blocked v1.1.0 may not be at fault, because v1.0.0 fails too";
+    assert_eq!(report.diagnosis.doubt_about_block.as_deref(), Some(doubt));
+    let retry = report.diagnosis.retry.map(|retry| retry.command);
+    let commands: Vec<_> = report.steps.iter().chain(&retry).collect();
+    let allow = "kubectl release resume web -n shop --allow v1.1.0";
+    assert_eq!(commands.iter().filter(|command| **command == allow).count(), 1, "{commands:#?}");
+
+    let blocks = &world.status.as_ref().unwrap().blocked;
+    assert!(matches!(blocks.as_slice(), [block] if block.until.is_none()), "{blocks:?}");
+}
