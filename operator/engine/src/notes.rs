@@ -5,7 +5,7 @@
 //! sentence, and each function here falls back to that.
 
 use belay_api::{
-    NamedValue as _,
+    AnnotationPrefix, NamedValue as _,
     conditions::{find, find_true},
     target::{Note, TargetStatus},
 };
@@ -49,6 +49,14 @@ pub fn proxy_refuses_password(status: &TargetStatus) -> bool {
 /// Whether a policy with these conditions is blocked only until a time.
 pub fn policy_waits(conditions: &[Condition]) -> bool {
     has_note(conditions, Note::PolicyWaits) || legacy::policy_waits(conditions)
+}
+
+/// Whether the operator with this prefix has read the annotations of a pipeline's Release.
+pub(crate) fn was_read_with(conditions: &[Condition], prefix: &AnnotationPrefix) -> bool {
+    match find_true(conditions, Note::AnnotationPrefix.as_str()) {
+        Some(note) => note.message == prefix.as_str(),
+        None => legacy::is_about_prefix(conditions, prefix),
+    }
 }
 
 /// Whether the operator waits for a rollout that it did not begin.

@@ -84,12 +84,6 @@ pub fn annotations_read(prefix: &AnnotationPrefix) -> String {
     format!("{prefix}/* was read")
 }
 
-/// Whether the operator with this prefix wrote a message of `AnnotationsValid`. Every such message
-/// starts with an annotation key.
-pub fn is_about_prefix(message: &str, prefix: &AnnotationPrefix) -> bool {
-    message.starts_with(&format!("{prefix}/"))
-}
-
 #[cfg(test)]
 mod tests {
     use belay_api::release::Activation;
@@ -113,8 +107,5 @@ mod tests {
         assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
         assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");
-        assert!(is_about_prefix(&annotations_read(&prefix), &prefix));
-        assert!(is_about_prefix("belay.dev/active: \"x\": expected true or false", &prefix));
-        assert!(!is_about_prefix("belay.dev.example/* was read", &prefix));
     }
 }

@@ -6,7 +6,7 @@
 
 use belay_api::{
     NamedValue as _, Release,
-    conditions::{AT_FAULT, CONTAINERS_STARTED},
+    conditions::{AT_FAULT, CONTAINERS_STARTED, is_false},
     gates::Verdict,
     reasons::AtFaultReason,
     release::Activation,
@@ -88,7 +88,7 @@ pub fn was_crashing(release: &Release) -> bool {
 /// The condition `AtFault`, if a comparison has shown that something other than the release caused
 /// the last run's failure.
 pub fn excuse(release: &Release) -> Option<&Condition> {
-    condition(release, AT_FAULT).filter(|at_fault| at_fault.status == "False")
+    condition(release, AT_FAULT).filter(|at_fault| is_false(at_fault))
 }
 
 /// Whether a followed workload got the Release back by a rollback, a restore or a repair. The image

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use belay_api::{
     NamedValue as _, Release,
-    conditions::{AVAILABLE, find},
+    conditions::{AVAILABLE, ConditionStatus, find, is_false, is_true},
     gates::Verdict,
     reasons::{ActiveReason, HealthyReason, ReleaseReadyReason},
     release::Activation,
@@ -107,11 +107,11 @@ pub fn condition<'r>(release: &'r Release, condition_type: &str) -> Option<&'r C
 }
 
 pub(crate) fn true_condition<'r>(release: &'r Release, type_: &str) -> Option<&'r Condition> {
-    condition(release, type_).filter(|condition| condition.status == "True")
+    condition(release, type_).filter(|condition| is_true(condition))
 }
 
 pub(crate) fn false_condition<'r>(release: &'r Release, type_: &str) -> Option<&'r Condition> {
-    condition(release, type_).filter(|condition| condition.status == "False")
+    condition(release, type_).filter(|condition| is_false(condition))
 }
 
 /// The reason of a condition, as its enum.
@@ -182,6 +182,7 @@ pub fn group_update<'r>(release: &'r Release, group: &str) -> Option<&'r Activat
 /// The reason with which the Release is about to become active. Belay stores it before a restore, a
 /// repair or a first pin, but not before an update or a Rollback.
 pub fn announced_reason(release: &Release) -> Option<ActiveReason> {
-    let active = condition(release, "Active").filter(|active| active.status == "Unknown")?;
+    let active = condition(release, "Active")
+        .filter(|active| ConditionStatus::of(active) == ConditionStatus::Unknown)?;
     active.reason.parse().ok().filter(|reason| *reason != ActiveReason::NotActivated)
 }

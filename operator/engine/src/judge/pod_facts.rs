@@ -1,5 +1,6 @@
 //! Extracts the facts from a Pod.
 
+use belay_api::conditions::ConditionStatus::{self, False, True};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
 
@@ -28,7 +29,7 @@ impl PodFacts {
         let status = pod.status.as_ref();
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
         let reason = status.and_then(|status| status.reason.as_deref());
-        let is_disruption_target = has_status(conditions, "DisruptionTarget", "True");
+        let is_disruption_target = has_status(conditions, "DisruptionTarget", True);
         let end = find_end(pod, is_disruption_target);
 
         Self {
@@ -39,7 +40,7 @@ impl PodFacts {
             is_previous: false,
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
-            ready: has_status(conditions, "Ready", "True"),
+            ready: has_status(conditions, "Ready", True),
             ready_changed: ready_changed(conditions),
             images_hash: pod.spec.as_ref().and_then(images_hash),
             deleting: metadata.deletion_timestamp.is_some(),
@@ -97,8 +98,9 @@ fn find_condition<'c>(
     conditions.iter().find(|condition| condition.type_ == condition_type)
 }
 
-fn has_status(conditions: &[PodCondition], condition_type: &str, status: &str) -> bool {
-    find_condition(conditions, condition_type).is_some_and(|condition| condition.status == status)
+fn has_status(conditions: &[PodCondition], condition_type: &str, status: ConditionStatus) -> bool {
+    find_condition(conditions, condition_type)
+        .is_some_and(|condition| ConditionStatus::from_text(&condition.status) == status)
 }
 
 fn ready_changed(conditions: &[PodCondition]) -> Option<Timestamp> {
@@ -132,14 +134,18 @@ fn find_end(pod: &Pod, is_disruption_target: bool) -> Option<PodEnd> {
 fn is_node_unreachable(conditions: &[PodCondition]) -> bool {
     let Some(ready) = find_condition(conditions, "Ready") else { return false };
     let has_reason = ready.reason.as_deref().is_some_and(|reason| !reason.is_empty());
-    has_status(conditions, "ContainersReady", "True") && ready.status == "False" && !has_reason
+    has_status(conditions, "ContainersReady", True)
+        && has_status(conditions, "Ready", False)
+        && !has_reason
 }
 
 /// Why the scheduler cannot place the pod.
 fn why_unschedulable(conditions: &[PodCondition]) -> Option<String> {
     let scheduled = find_condition(conditions, "PodScheduled")?;
     let reason = scheduled.reason.as_deref()?;
-    if scheduled.status != "False" || !matches!(reason, "Unschedulable" | "SchedulingGated") {
+    if !has_status(conditions, "PodScheduled", False)
+        || !matches!(reason, "Unschedulable" | "SchedulingGated")
+    {
         return None;
     }
 

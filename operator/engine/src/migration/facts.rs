@@ -1,7 +1,7 @@
 //! The observed state of a migration. Only the images of its template are kept, because environment
 //! variables can hold secrets and observations end up in bug reports.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, conditions::ConditionStatus};
 use jiff::Timestamp;
 use k8s_openapi::{
     api::{batch::v1::JobCondition, events::v1::Event},
@@ -232,5 +232,8 @@ fn job_state(job: &slim::Job) -> JobState {
 
 fn true_condition<'j>(job: &'j slim::Job, kind: &str) -> Option<&'j JobCondition> {
     let mut conditions = job.status.conditions.iter().flatten();
-    conditions.find(|condition| condition.type_ == kind && condition.status == "True")
+    conditions.find(|condition| {
+        condition.type_ == kind
+            && ConditionStatus::from_text(&condition.status) == ConditionStatus::True
+    })
 }

@@ -1,5 +1,6 @@
 //! Maps the spec and status of each kind to the facts that a rollout is judged by.
 
+use belay_api::conditions::ConditionStatus;
 use jiff::Timestamp;
 use k8s_openapi::{
     api::apps::v1::DeploymentCondition, apimachinery::pkg::util::intstr::IntOrString,
@@ -72,7 +73,8 @@ impl WorkloadObject {
 
         let changed = condition.last_transition_time.as_ref().map(|time| time.0);
         if max_unavailable < counts.desired_replicas {
-            return Some(Availability { available: condition.status == "True", since: changed });
+            let available = ConditionStatus::from_text(&condition.status) == ConditionStatus::True;
+            return Some(Availability { available, since: changed });
         }
 
         // The strategy allows every pod to be unavailable, so the condition is always True.
@@ -82,7 +84,7 @@ impl WorkloadObject {
 
     fn replica_failure(&self) -> Option<ReplicaFailure> {
         let condition = self.condition("ReplicaFailure")?;
-        if condition.status != "True" {
+        if ConditionStatus::from_text(&condition.status) != ConditionStatus::True {
             return None;
         }
         Some(ReplicaFailure {

@@ -4,7 +4,7 @@
 //! first. No other code may decide anything from the wording of Belay's own messages. The sentences
 //! here are copies of what those versions wrote, so they never change.
 
-use belay_api::{conditions::find, release::Activation, target::TargetStatus};
+use belay_api::{AnnotationPrefix, conditions::find, release::Activation, target::TargetStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// The part of a message which says that the pod template has changed.
@@ -55,6 +55,12 @@ pub fn policy_waits(conditions: &[Condition]) -> bool {
 /// Whether a stall refuses a workload because its containers come from several repositories.
 pub fn refuses_several_repositories(message: &str) -> bool {
     message.contains("the containers must be of one image repository")
+}
+
+/// Whether the operator with this prefix wrote a Release's `AnnotationsValid`, whose message always
+/// starts with an annotation key.
+pub fn is_about_prefix(conditions: &[Condition], prefix: &AnnotationPrefix) -> bool {
+    message_of(conditions, "AnnotationsValid").starts_with(&format!("{prefix}/"))
 }
 
 /// The time at the end of the message of `SourceUnread`.

@@ -2,7 +2,7 @@
 
 use belay_api::{
     AutomatedRollbackPolicy, NamedValue as _, Release,
-    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, PolicyCondition, find},
+    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, PolicyCondition, find, is_true},
     reasons::{AnalysisStartedReason, AutomatedReason, HealthyReason, RollbackBlockedReason},
 };
 use belay_engine::{
@@ -102,7 +102,7 @@ fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
 
     let (icon, text) = match find(conditions, PolicyCondition::Automated.as_str()) {
         None => (Icon::Warn, "has not been seen by an operator".to_owned()),
-        Some(automated) if automated.status != "True" => {
+        Some(automated) if !is_true(automated) => {
             let explanation = explain::<AutomatedReason>(&automated.reason);
             return Row::from_condition(label, Icon::Warn, automated, explanation);
         }

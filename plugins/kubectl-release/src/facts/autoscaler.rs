@@ -3,6 +3,7 @@
 //! A bad version can pass its probes and still do no work. If a queue then grows, the only
 //! visible sign may be that the autoscaler wants more replicas than it may have.
 
+use belay_api::conditions::ConditionStatus;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 /// A HorizontalPodAutoscaler that wants more replicas than it may have.
@@ -29,7 +30,8 @@ impl AtMaximum {
         }
 
         let is_limited = status["conditions"].as_array()?.iter().any(|condition| {
-            condition["status"] == "True" && condition["reason"] == "TooManyReplicas"
+            let status = condition["status"].as_str().map(ConditionStatus::from_text);
+            status == Some(ConditionStatus::True) && condition["reason"] == "TooManyReplicas"
         });
         if is_limited { Some(Self { name: autoscaler.name_any(), replicas }) } else { None }
     }

@@ -3,7 +3,7 @@
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback, TargetName,
-    conditions::find,
+    conditions::{ConditionStatus, find, is_false, is_true},
     reasons::{AnnotationsValidReason, RollbackRequiredReason, SucceededReason},
 };
 use belay_engine::{
@@ -44,8 +44,12 @@ fn release_row(active: Option<&Release>) -> Row {
     let text = format!("{} ({})", tag(release), name(release));
     let mut row = Row { label, icon: Icon::Good, text, explanation: None };
     // Belay does not watch a pipeline's pods, so only an analysis can find that a Release is bad.
-    for (kind, bad_status) in [("RollbackRequired", "True"), ("Healthy", "False")] {
-        if condition(release, kind).is_some_and(|condition| condition.status == bad_status) {
+    for (kind, bad_status) in
+        [("RollbackRequired", ConditionStatus::True), ("Healthy", ConditionStatus::False)]
+    {
+        if condition(release, kind)
+            .is_some_and(|condition| ConditionStatus::of(condition) == bad_status)
+        {
             row.icon = Icon::Bad;
             row.text = format!("{}, {kind}={bad_status}", row.text);
             row.explanation =
@@ -57,7 +61,7 @@ fn release_row(active: Option<&Release>) -> Row {
 
 fn invalid_annotations_row(release: &Release) -> Option<Row> {
     let valid = condition(release, "AnnotationsValid")?;
-    if valid.status != "False" {
+    if !is_false(valid) {
         return None;
     }
 
@@ -108,7 +112,7 @@ fn rollback_row(rollback: &Rollback) -> Row {
     let end = if status.is_terminal() { find(&status.conditions, "Succeeded") } else { None };
     let icon = match end {
         None => Icon::Busy,
-        Some(end) if end.status == "True" => Icon::Good,
+        Some(end) if is_true(end) => Icon::Good,
         Some(_) => Icon::Bad,
     };
 

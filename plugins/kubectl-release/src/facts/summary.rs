@@ -2,7 +2,7 @@
 
 use belay_api::{
     NamedValue,
-    conditions::{TargetCondition, find},
+    conditions::{self, TargetCondition, find},
     reasons::{PassiveReason, TargetReadyReason},
     target::{Note, ProgressingReason, StalledReason, TargetStatus, UpdateStep},
     values::parse,
@@ -164,7 +164,7 @@ impl TargetSummary {
 
 /// Returns the condition of this type if its status is true.
 pub(super) fn find_true(conditions: &[Condition], kind: impl NamedValue) -> Option<&Condition> {
-    find(conditions, kind.as_str()).filter(|condition| condition.status == "True")
+    conditions::find_true(conditions, kind.as_str())
 }
 
 impl<T: NamedValue> TrueCondition<T> {

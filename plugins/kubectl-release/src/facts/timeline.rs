@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
-    AnnotationPrefix, Release, Rollback, conditions::find, gates::Verdict, release::Activation,
+    AnnotationPrefix, Release, Rollback,
+    conditions::{find, is_false},
+    gates::Verdict,
+    release::Activation,
 };
 use belay_engine::{
     approval::Approved,
@@ -44,9 +47,9 @@ const HELD: &str = "held";
 const FROZEN: &str = "frozen";
 pub const DEPLOYED: &str = "deployed";
 const FAILED: &str = "failed";
-const ROLLED_BACK: &str = "rolled-back";
-const ROLLING_BACK: &str = "rolling-back";
-const NOT_ROLLED_BACK: &str = "not-rolled-back";
+pub const ROLLED_BACK: &str = "rolled-back";
+pub const ROLLING_BACK: &str = "rolling-back";
+pub const NOT_ROLLED_BACK: &str = "not-rolled-back";
 
 impl TimelineRow {
     /// The row for a target's hold, or for a freeze if `target` is `None`. The time comes from the
@@ -260,7 +263,7 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRo
     let start = status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?;
 
     let result = if status.is_terminal() { find(&status.conditions, "Succeeded") } else { None };
-    let failure = result.filter(|result| result.status == "False");
+    let failure = result.filter(|result| is_false(result));
     let event = if failure.is_some() {
         NOT_ROLLED_BACK
     } else if status.completion_time.is_some() {

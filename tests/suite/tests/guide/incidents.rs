@@ -20,7 +20,7 @@ struct Incident {
 const RECREATE: &str = r"s/^spec:/&\n  strategy: {type: Recreate}/";
 const STATEFUL_SET: &str = r"s/^kind: .*/kind: StatefulSet/; s/^spec:/&\n  serviceName: web/";
 
-const INCIDENTS: [Incident; 8] = [
+const INCIDENTS: [Incident; 10] = [
     Incident {
         name: "values-crash",
         chart: RECREATE,
@@ -29,7 +29,7 @@ const INCIDENTS: [Incident; 8] = [
 $ upgrade --set podAnnotations.testbed/fate=crash-loop
 $ kubectl release why web
 …
-…keeps crashing; the pod template has changed since 1.0.1 was last healthy
+…exit code 1 (Error)…the pod template has changed since 1.0.1 was last healthy
 …
 Latest changes of the pod template:
   … ago  annotation testbed/fate added
@@ -72,12 +72,16 @@ $ upgrade && runs 1.0.1",
 $ eventually 'healthy=$(healthy_template | grep .)'
 $ upgrade --set resources.limits.memory=128Mi
 $ eventually '[ \"$(healthy_template)\" != $healthy ]' && become out-of-memory
+$ eventually 'kubectl get releasetarget web -o yaml | grep -q \"keeps crashing: .*OOMKilled\"'
 $ kubectl release why web
+shop/web … No pod is ready.
+…
+ ✖ …OOMKilled…
 …
 Latest changes of the pod template:
   … ago  limits.memory none → 128Mi
 …
-Next:   read the log and the latest changes of the pod template
+Next:   check the container's memory limit, and how much memory it needs
         kubectl logs web-… -n shop -c web --previous
         if 1.0.1 is at fault:
         kubectl release rollback web -n shop
@@ -136,6 +140,45 @@ $ kubectl release status web --until ready --for 1.0.1 --timeout 2m
 $ lacks CrashLoop kubectl release why web
 $ kubectl get $pod -o jsonpath='{.status.phase}'
 Succeeded",
+    },
+    Incident {
+        name: "quota",
+        chart: "",
+        target: "web",
+        session: "\
+$ kubectl create quota none --hard=pods=0 && eventually 'kubectl get quota none | grep -q /0'
+$ kubectl delete pods --all
+$ eventually 'kubectl get releasetarget web -o yaml | grep -q \"reason: Outage\"'
+$ kubectl release why web
+shop/web … No pod is ready.
+…
+ ✖ health   …exceeded quota: none…
+…
+Next:   raise the quota of the namespace
+        if 1.0.1 is at fault:
+        kubectl release rollback web -n shop
+$ kubectl delete quota none && kubectl rollout restart deployment/web && runs 1.0.1",
+    },
+    Incident {
+        name: "only-ended-pods",
+        // Kubernetes misses that the running pod is gone only if that takes a moment to stop.
+        chart: RECREATE,
+        target: "web",
+        session: "\
+$ pod=$(kubectl get pods -o name) && kubectl get $pod -o json | jq '.status |= (.phase = \"Failed\" |
+>   .reason = \"Evicted\" | .conditions = [] | .containerStatuses = [])' |
+>   kubectl replace --subresource=status -f -
+$ eventually 'kubectl get pods | grep -q \"1/1 *Running\"' && kubectl annotate pods --all testbed/stop=3s
+$ upgrade --set service.port=8081
+$ kubectl release why web
+shop/web … No pod is ready.
+…
+ ✖ rollout  no new pod exists, because Kubernetes waits for the pod web-…, which has ended…
+…
+Next:   kubectl delete pod web-… -n shop
+…
+$ eval \"$(kubectl release why web -o jsonpath='{.next[0]}')\"
+$ kubectl rollout status deployment/web --timeout=1m && runs 1.0.1",
     },
     Incident {
         name: "stateful-one",

@@ -19,6 +19,7 @@ use belay_api::{
     },
     release::{PreviousRelease, Progress, ReleaseStatus},
     target::EventReason,
+    target::Note,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -26,6 +27,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::Pipeline;
 use crate::{
     history::{analysis_failure, end_time, is_same, last_activation, name, open_activation, tag},
+    notes,
     plan::{
         Precondition, Step,
         common::{
@@ -271,11 +273,22 @@ impl Pipeline<'_> {
         }
 
         let checked = self.copy_times(release, status).and_then(|()| self.check_active(release));
+        let prefix = &self.history.settings.prefix;
+        // A Release from an earlier version of Belay does not get the note, so that an upgrade
+        // writes nothing.
+        let is_first_read = find(&status.conditions, "AnnotationsValid").is_none();
+        if is_first_read || notes::has_note(&status.conditions, Note::AnnotationPrefix) {
+            put_condition(
+                &mut status.conditions,
+                Note::AnnotationPrefix,
+                True,
+                prefix.as_str(),
+                now,
+            );
+        }
+
         let (reason, message) = match &checked {
-            Ok(()) => {
-                let prefix = &self.history.settings.prefix;
-                (AnnotationsValidReason::Valid, stored::annotations_read(prefix))
-            }
+            Ok(()) => (AnnotationsValidReason::Valid, stored::annotations_read(prefix)),
             Err(error) => (AnnotationsValidReason::Unparsable, error.to_string()),
         };
         let is_valid = if checked.is_ok() { True } else { False };

@@ -29,9 +29,9 @@ use crate::{
         History, condition, created, end_time, is_proven, last_activation, name, open_activation,
         succeeded_time,
     },
+    notes,
     observed::PipelineFacts,
     settings::Settings,
-    stored,
     time::whole_second,
 };
 
@@ -49,8 +49,10 @@ pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
     // operator has written about its annotations.
     has_pipeline_annotation
         || (release.status.is_none() && release.config().workload_ref.is_none())
-        || condition(release, "AnnotationsValid")
-            .is_some_and(|valid| stored::is_about_prefix(&valid.message, prefix))
+        || release
+            .status
+            .as_ref()
+            .is_some_and(|status| notes::was_read_with(&status.conditions, prefix))
 }
 
 /// Decides what to do about a target that no followed workload has.

@@ -6,6 +6,7 @@
 
 use belay_api::{
     NamedValue as _, Release, TargetName,
+    conditions::is_true,
     names::ShortHash,
     reasons::{ActiveReason, HealthyReason, Rejection},
 };
@@ -98,8 +99,7 @@ impl<'a> Pipeline<'a> {
     pub(super) fn is_good(&self, release: &Release) -> bool {
         let Some(healthy) = condition(release, "Healthy") else { return false };
         let has_no_analysis = healthy.reason == HealthyReason::AnalysisMissing.as_str();
-        let is_healthy =
-            healthy.status == "True" || (has_no_analysis && !self.is_deploying(release));
+        let is_healthy = is_true(healthy) || (has_no_analysis && !self.is_deploying(release));
         let needs_rollback = true_condition(release, "RollbackRequired").is_some();
         is_healthy && !needs_rollback
     }

@@ -333,6 +333,9 @@ named_values! {
         /// An earlier version of Belay refused this workload, so updates begin only after a person
         /// has held and resumed the target.
         OptInNeeded = "OptInNeeded" => [Why],
+        /// On a Release that a pipeline deploys: the message is the prefix of the annotations that
+        /// its operator reads.
+        AnnotationPrefix = "AnnotationPrefix",
         /// On an AutomatedRollbackPolicy: it leaves people an hour to undo a change of the pod
         /// template, and then rolls back.
         PolicyWaits = "PolicyWaits",

@@ -174,7 +174,10 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
 fn missing_words_about_pods(evidence: &Evidence<'_>, cause: &Cause) -> Option<String> {
     match cause.origin {
         CauseOrigin::Pod => None,
-        CauseOrigin::Progress => evidence.pods.fault_missing_from(&cause.message),
+        // Until the bake, it is normal that no new pod is ready.
+        CauseOrigin::Progress if cause.step < UpdateStep::Health => {
+            evidence.pods.fault_missing_from(&cause.message)
+        }
         _ if evidence.has_failed() || evidence.has_no_ready_pod() => {
             evidence.pods.cause_missing_from(&cause.message)
         }

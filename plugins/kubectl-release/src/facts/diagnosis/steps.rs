@@ -9,7 +9,10 @@ use belay_api::{
     target::StalledReason,
 };
 use belay_engine::{
-    advice::{Adviser, Retry, step_for_pods, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block},
+    advice::{
+        Adviser, Retry, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block,
+        step_for_pods,
+    },
     history,
     judge::PodCause,
 };
@@ -128,7 +131,8 @@ fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec
 
 fn step_for_cause_in_pods(evidence: &Evidence<'_>) -> Option<Suggestion> {
     // Every pod waits for a moment before it starts.
-    let cause = evidence.pods.cause.as_ref().filter(|cause| cause.is_fault() || evidence.has_failed());
+    let cause =
+        evidence.pods.cause.as_ref().filter(|cause| cause.is_fault() || evidence.has_failed());
     step_for_pods(cause?, &evidence.snapshot.namespace)
 }
 

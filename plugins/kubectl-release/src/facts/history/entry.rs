@@ -2,7 +2,7 @@
 
 use belay_api::{
     Release, Rollback,
-    conditions::ReleaseCondition,
+    conditions::{self, ReleaseCondition, is_false},
     names::IMAGE_FIELD_MANAGER,
     reasons::{ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
@@ -104,7 +104,7 @@ pub fn is_active(release: &Release) -> bool {
 }
 
 fn is_true(release: &Release, kind: ReleaseCondition) -> bool {
-    condition(release, kind.as_str()).is_some_and(|condition| condition.status == "True")
+    condition(release, kind.as_str()).is_some_and(conditions::is_true)
 }
 
 /// Returns the tag of a Release's image, or its version if that is a digest or it has no image.
@@ -134,7 +134,7 @@ fn success_time(release: &Release) -> Option<Timestamp> {
 
     let required = condition(release, ReleaseCondition::RollbackRequired.as_str())?;
     let reason = parse::<RollbackRequiredReason>(&required.reason).ok()?;
-    let is_success = required.status == "False" && reason == RollbackRequiredReason::RolloutHealthy;
+    let is_success = is_false(required) && reason == RollbackRequiredReason::RolloutHealthy;
     if is_success { Some(required.last_transition_time.0) } else { None }
 }
 
@@ -224,7 +224,7 @@ fn choose_note(
 
     // While the activation is open, a block refers to an earlier activation.
     if let Some(blocked) = blocked
-        && blocked.status == "True"
+        && conditions::is_true(blocked)
         && !blocked.message.trim().is_empty()
         && last.end_time.is_some()
     {

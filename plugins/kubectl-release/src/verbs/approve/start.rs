@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use belay_api::{
     annotations::AnnotationKey,
-    conditions::find,
+    conditions::find_true,
     target::{CandidateStatus, Gate, StalledReason},
 };
 use belay_engine::{
@@ -96,8 +96,7 @@ fn waits_in_status(
 ) -> Vec<String> {
     let Some(status) = member.status() else { return Vec::new() };
     let name = &member.name;
-    let true_condition =
-        |kind| find(&status.conditions, kind).filter(|condition| condition.status == "True");
+    let true_condition = |kind| find_true(&status.conditions, kind);
     let mut waits = Vec::new();
 
     // Read the hold from the workload, because the status may be a moment behind.

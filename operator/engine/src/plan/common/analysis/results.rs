@@ -130,7 +130,8 @@ impl History<'_> {
                 condition.reason.parse(),
                 Ok(HealthyReason::AnalysisSuccessful | HealthyReason::AnalysisFailed)
             );
-            condition.status != "Unknown" && (self.is_active(release) || !is_by_analysis)
+            ConditionStatus::of(condition) != ConditionStatus::Unknown
+                && (self.is_active(release) || !is_by_analysis)
         });
         if is_written {
             return None;
@@ -209,7 +210,7 @@ fn combine(
         // Another writer has set the condition. Analysis itself sets it to True or False only with
         // `AnalysisSuccessful`, or with `AnalysisFailed`, which has returned above.
         _ if reason != Some(AnalysisSuccessful)
-            && old.is_some_and(|old| old.status != "Unknown") =>
+            && old.is_some_and(|old| ConditionStatus::of(old) != ConditionStatus::Unknown) =>
         {
             return None;
         }

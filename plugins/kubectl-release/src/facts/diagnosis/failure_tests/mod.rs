@@ -145,8 +145,13 @@ impl Report {
 
         assert!(chain.title.ends_with("No pod is ready."), "{shown}");
         assert!(dashboard.contains("No pod is ready."), "{shown}");
-        assert!(cause.contains(quote) && dashboard.contains(quote), "{shown}");
-        let failing = chain.links.iter().find(|link| matches!(link.icon, Icon::Bad | Icon::Busy) && link.text.contains(cause));
+        assert!(cause.contains(quote), "{shown}");
+        // The dashboard begins each sentence with a capital letter.
+        assert!(dashboard.to_lowercase().contains(&quote.to_lowercase()), "{shown}");
+        let failing = chain
+            .links
+            .iter()
+            .find(|link| matches!(link.icon, Icon::Bad | Icon::Busy) && link.text.contains(cause));
         assert!(failing.is_some(), "{shown}");
         for link in chain.links.iter().filter(|link| link.icon == Icon::Good) {
             assert!(!link.text.contains(quote) && !link.text.contains("0 available"), "{shown}");

@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, target::{TargetFields, TargetStatus}};
+use belay_api::{
+    AnnotationPrefix, Release, ReleaseTarget, Rollback,
+    target::{TargetFields, TargetStatus},
+};
 use belay_engine::{
     judge::PodFacts,
     notification::Event,
@@ -76,7 +79,8 @@ impl World {
             created: START,
         };
         let annotations = [("repo", "acme/web"), ("container", "main"), ("bake", "2m")];
-        let annotations = annotations.map(|(key, value)| (format!("belay.dev/{key}"), value.into()));
+        let annotations =
+            annotations.map(|(key, value)| (format!("belay.dev/{key}"), value.into()));
 
         let mut world = Self {
             now: START,
@@ -231,7 +235,9 @@ impl World {
 
         let pods = match self.way {
             Some(Way::Quota) => Vec::new(),
-            Some(Way::NoPod) => ["web-b", "web-a"].map(|name| pod(name, START, pods::evicted())).into(),
+            Some(Way::NoPod) => {
+                ["web-b", "web-a"].map(|name| pod(name, START, pods::evicted())).into()
+            }
             Some(Way::SlowStop) => {
                 let mut old = pod("web-old", START, pods::status(None, START, self.now));
                 old["metadata"]["deletionTimestamp"] = json!(at(self.since + 300));
@@ -244,7 +250,8 @@ impl World {
 
     fn deployment(&self) -> DynamicObject {
         let image = json!({ r#"k:{"name":"main"}"#: { ".": {}, "f:name": {}, "f:image": {} } });
-        let mut fields = json!({ "f:spec": { "f:template": { "f:spec": { "f:containers": image } } } });
+        let mut fields =
+            json!({ "f:spec": { "f:template": { "f:spec": { "f:containers": image } } } });
         let (manager, operation) =
             if self.applied.is_some() { ("belay-operator", "Apply") } else { ("helm", "Update") };
         if self.applied.is_some() {
@@ -319,7 +326,10 @@ impl World {
             Read::Unknown { reason: "not listed yet".to_owned(), read: now }
         } else {
             let is_new = !self.waits_for_old_pods();
-            Read::known(self.pods().iter().map(|pod| PodFacts::from_pod(pod, is_new)).collect(), now)
+            Read::known(
+                self.pods().iter().map(|pod| PodFacts::from_pod(pod, is_new)).collect(),
+                now,
+            )
         };
 
         Observed {
@@ -338,7 +348,10 @@ impl World {
             digest_checks: self.images.clone(),
             neighbours: Read::known(Neighbours::default(), now),
             refused_apply: None,
-            limitations: Limitations { pods_pending: self.are_pods_pending, ..Limitations::default() },
+            limitations: Limitations {
+                pods_pending: self.are_pods_pending,
+                ..Limitations::default()
+            },
             automation: self.automation.clone(),
         }
     }

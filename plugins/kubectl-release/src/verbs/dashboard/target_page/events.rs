@@ -5,7 +5,11 @@ use belay_engine::history::reason;
 
 use super::{Badge, PageInputs};
 use crate::{
-    facts::{history::describe_initiator, plan::running_version, timeline::DEPLOYED},
+    facts::{
+        history::describe_initiator,
+        plan::running_version,
+        timeline::{DEPLOYED, NOT_ROLLED_BACK, ROLLED_BACK, ROLLING_BACK},
+    },
     print::Icon,
     verbs::{
         dashboard::{
@@ -61,7 +65,9 @@ impl PageInputs<'_> {
             } else {
                 change.event.replace('-', " ")
             };
-            if action.ends_with(" back") && version.is_some() {
+            let is_rollback =
+                [ROLLED_BACK, ROLLING_BACK, NOT_ROLLED_BACK].contains(&&*change.event);
+            if is_rollback && version.is_some() {
                 action.push_str(" to");
             }
 

@@ -231,4 +231,4 @@ impl PageInputs<'_> {
 }
 
 #[cfg(test)]
-pub(super) pub(super) mod tests;
+pub(super) mod tests;
