@@ -66,7 +66,7 @@ impl PageInputs<'_> {
                 change.event.replace('-', " ")
             };
             let is_rollback =
-                [ROLLED_BACK, ROLLING_BACK, NOT_ROLLED_BACK].contains(&&*change.event);
+                [ROLLED_BACK, ROLLING_BACK, NOT_ROLLED_BACK].contains(&change.event);
             if is_rollback && version.is_some() {
                 action.push_str(" to");
             }
