@@ -65,8 +65,7 @@ impl PageInputs<'_> {
             } else {
                 change.event.replace('-', " ")
             };
-            let is_rollback =
-                [ROLLED_BACK, ROLLING_BACK, NOT_ROLLED_BACK].contains(&change.event);
+            let is_rollback = [ROLLED_BACK, ROLLING_BACK, NOT_ROLLED_BACK].contains(&change.event);
             if is_rollback && version.is_some() {
                 action.push_str(" to");
             }
