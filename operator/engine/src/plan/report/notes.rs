@@ -116,7 +116,10 @@ pub(super) fn about_pods(
     let is_well = rollout.state == Some(RolloutState::Healthy)
         && matches!(rollout.pod_health, PodHealth::Serving)
         && !target.workload.rollout.is_unfinished();
-    let has_lasted = matches!(rollout.pod_health, PodHealth::Failing(_));
+    let facts = &target.workload.rollout;
+    let is_down_after_failure = matches!(rollout.state, Some(RolloutState::Failed(_)))
+        && facts.available < facts.desired_replicas;
+    let has_lasted = is_down_after_failure || matches!(rollout.pod_health, PodHealth::Failing(_));
     // Without a watch, nothing would remove the notes when the cause ends.
     let is_watched = has_lasted || demand::watches_pods(target, rollout, outcome, conclusions);
     if is_well || !is_watched {
