@@ -7,8 +7,6 @@
 
 use belay_api::AnnotationPrefix;
 
-pub use crate::legacy::{reports_lack_of_permission, reports_outage};
-
 /// The message of a Release's `Healthy` during `spec.paused`.
 pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
     history::{analysis_failure, excuse, false_condition, has_failed, last_activation},
-    legacy, notes,
+    notes,
 };
 
 /// This advises neither `helm rollback` nor `kubectl rollout undo`, which may also restore an older
@@ -69,11 +69,6 @@ pub fn remedy(failed: &Release) -> Option<NextStep> {
         .or_else(|| steps_for::<ContainersStartedReason>(failed, CONTAINERS_STARTED))
         .or_else(|| steps_for::<HealthyReason>(failed, "Healthy"))?;
     steps.iter().copied().find(|step| !step.is_command())
-}
-
-/// What to do if the message about a failure says that the pod template has changed.
-pub fn advice_after_change(message: &str) -> Option<NextStep> {
-    legacy::template_change(message).map(|_| UNDO_CHANGE)
 }
 
 /// What to do if the conditions of a target, a Release or a Rollback note that the pod template has

@@ -18,11 +18,8 @@ use belay_api::NextStep;
 pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
-    failure::{
-        UNDO_CHANGE, advice_after_change, advice_for_change, cause_in_reason, failure,
-        failure_sentence, remedy,
-    },
-    own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES, reminder_after},
+    failure::{UNDO_CHANGE, advice_for_change, cause_in_reason, failure, failure_sentence, remedy},
+    own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES},
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     pods::step_for_pods,
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},

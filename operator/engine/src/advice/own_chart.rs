@@ -21,8 +21,3 @@ pub(super) const CORRECT_PROXY_PASSWORD: NextStep = NextStep::Advice(
     "have the proxy allow this host; if it refuses all hosts, correct the Secret that \
      proxy.credentialsSecret names in Belay's values, and restart the operator",
 );
-
-/// The sentence that must follow a command, if that sets one of Belay's values.
-pub fn reminder_after(command: &str) -> Option<&'static str> {
-    command.contains(" --reset-then-reuse-values --set ").then_some(SAVE_VALUES)
-}

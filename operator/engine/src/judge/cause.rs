@@ -259,6 +259,19 @@ impl PodCause {
     }
 }
 
+impl ContainerCause {
+    /// Describes a crash with the status that `kubectl get pods` shows, as a rollout's verdict does.
+    pub(crate) fn describe_crash(&self) -> Option<String> {
+        let details = match &self.failure {
+            ContainerFailure::Crash { exit, .. } => exit.as_deref().unwrap_or_default(),
+            ContainerFailure::CleanExit => EXITS_WITH_0,
+            ContainerFailure::CannotStart { .. } => return None,
+        };
+        let text = format!("pod {} {} CrashLoopBackOff", self.pod, self.container);
+        Some(pods::with_details(&text, details))
+    }
+}
+
 impl fmt::Display for PodCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

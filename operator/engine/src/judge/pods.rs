@@ -475,7 +475,7 @@ fn describe_problem(pod: &PodFacts, container: &ContainerFacts) -> Option<String
     Some(with_details(&text, &summary.details))
 }
 
-fn with_details(text: &str, details: &str) -> String {
+pub(super) fn with_details(text: &str, details: &str) -> String {
     if details.is_empty() {
         return text.to_owned();
     }

@@ -104,7 +104,10 @@ fn crashes_beside_old_pods(
     let Some(crash_loop) = pods::find_crash_loop(observed, run.limits) else { return false };
 
     let old_pods_serve = sample_old_pods(observed, run.limits.applied_at).serves();
-    if old_pods_serve || reported.is_some() {
+    if let Some(note) = reported.filter(|_| target.is_pod_cause_stored()) {
+        // Only the number of restarts can have changed, which is not worth a write.
+        findings.note(Note::CrashLoop, note.message);
+    } else if old_pods_serve || reported.is_some() {
         findings.note(Note::CrashLoop, crash_loop.failure.message);
     }
     old_pods_serve && findings.is_due_or_wake(crash_loop.due, target.now)

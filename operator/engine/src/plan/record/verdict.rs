@@ -18,7 +18,10 @@ use jiff::Timestamp;
 use super::comparison::{self, JudgedRun};
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
-    judge::{RolloutFailure, RolloutLimits, RolloutState, judge, pods::old_pods_remain},
+    judge::{
+        ContainerCause, PodCause, RolloutFailure, RolloutLimits, RolloutState, Trouble,
+        TroubleKind, judge, pods::old_pods_remain,
+    },
     plan::{
         Rollout, Step,
         common::objects::{put_condition, put_health, update_release},
@@ -101,7 +104,7 @@ fn report_state(
     match state {
         RolloutState::Rolling { trouble, deadline } => {
             let (reason, message) = match trouble {
-                Some(trouble) => (trouble.kind.progressing_reason(), trouble.message.clone()),
+                Some(trouble) => (trouble.kind.progressing_reason(), describe(trouble, target)),
                 None => stored_trouble(target, active)
                     .unwrap_or((ProgressingReason::Rolling, String::new())),
             };
@@ -136,6 +139,15 @@ fn report_state(
             message.clone()
         }
     }
+}
+
+/// Describes a rollout's problem without the number of restarts, so that a crash loop does not write
+/// the status again and again.
+fn describe(trouble: &Trouble, target: &Target<'_>) -> String {
+    let cause = target.pod_cause().filter(|_| trouble.kind == TroubleKind::Crash);
+    let crash =
+        cause.as_ref().and_then(PodCause::container).and_then(ContainerCause::describe_crash);
+    crash.unwrap_or_else(|| trouble.message.clone())
 }
 
 /// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they

@@ -36,6 +36,12 @@ impl<'a> Target<'a> {
         find_cause(&facts, &self.settings.containers, min_uptime, self.now)
     }
 
+    /// Whether the pods have a cause, and the stored status has the same one.
+    pub(in crate::plan) fn is_pod_cause_stored(&self) -> bool {
+        let Some(stored) = self.stored_conditions.note(Note::PodProblem) else { return false };
+        self.pod_cause().is_some_and(|cause| cause.to_string() == stored.message)
+    }
+
     /// The text of [`Self::pod_cause`] during an outage. It is the stored one while the pods are
     /// unknown, as they are after the operator restarts, or are Ready for a moment.
     pub(in crate::plan) fn describe_pod_cause(&self) -> Option<String> {

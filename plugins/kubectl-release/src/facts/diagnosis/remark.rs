@@ -1,7 +1,7 @@
 //! The notes of a target's status. Some need a person, and some are merely good to know. Only the
 //! first kind is a warning, so that a healthy target is quiet.
 
-use belay_api::{conditions::is_true, reasons::TargetReadyReason, target::Note};
+use belay_api::{conditions::is_true, target::Note};
 use belay_engine::advice::Explanation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -81,9 +81,8 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
     // If the message of `Ready` ends with this note, the user sees it there already.
     let is_the_cause =
         !condition.message.is_empty() && evidence.state.message.ends_with(&condition.message);
-    // The cause of a failed target quotes the pod.
-    let is_quoted =
-        note == Some(Note::CrashLoop) && evidence.state.reason == Some(TargetReadyReason::Failed);
+    // The diagnosis quotes a pod that fails, with its present number of restarts.
+    let is_quoted = note == Some(Note::CrashLoop) && evidence.pods.has_fault();
     if is_shown_elsewhere || is_the_cause || is_quoted {
         return None;
     }

@@ -9,6 +9,7 @@ use belay_api::{
 use belay_engine::{
     advice::{Placeholders, Suggestion},
     legacy,
+    notes::has_foreign_rollout,
 };
 use belay_ownership::Identity;
 use kube::ResourceExt as _;
@@ -179,9 +180,6 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
 fn describe_failing_rollout(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
     let status = listed.status()?;
     let progress = summary.progressing.as_ref()?;
-    // The operator notes a crash loop only after several restarts.
-    let about_a_pod = note_message(status, Note::PodProblem)
-        .or_else(|| legacy::is_about_pod(&progress.message).then_some(&progress.message));
     // These reasons are about the cluster, and not about the version.
     let is_about_cluster = matches!(
         progress.reason,
@@ -191,8 +189,16 @@ fn describe_failing_rollout(listed: &ListedTarget, summary: &TargetSummary) -> O
                 | ProgressingReason::AdmissionDenied
         )
     );
-    let about_a_pod = about_a_pod.filter(|_| !is_about_cluster);
-    let problem = note_message(status, Note::CrashLoop).or(about_a_pod)?;
+    let noted = note_message(status, Note::PodProblem);
+    // In Belay's own rollout, the message of `Progressing` describes the same problem.
+    let is_own_rollout =
+        progress.reason == Some(ProgressingReason::Rolling) && !has_foreign_rollout(status);
+    let is_described = (noted.is_some() && is_own_rollout && !progress.message.is_empty())
+        || legacy::is_about_pod(&progress.message);
+
+    let about_a_pod = if is_described { Some(progress.message.as_str()) } else { noted };
+    let problem =
+        about_a_pod.filter(|_| !is_about_cluster).or(note_message(status, Note::CrashLoop))?;
     Some(format!("{} is failing: {problem}", status.current.as_ref()?.tag.as_ref()?))
 }
 

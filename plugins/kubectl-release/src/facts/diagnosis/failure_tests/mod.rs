@@ -282,6 +282,26 @@ fn only_ended_pods_raise_the_alarm_before_the_deadline(
     assert!(world.snapshot().rollbacks.items().is_empty());
 }
 
+/// A crash loop may take the whole deadline while old pods serve.
+#[rstest]
+fn a_crash_loop_in_a_rollout_does_not_write_the_status_for_each_restart(
+    #[values(Way::Crash, Way::OutOfMemory)] way: Way,
+) {
+    let mut world = World::new();
+    world.keep_old_pod();
+    world.doom(Some(way));
+    world.publish("v1.1.0");
+    world.pass(2 * MINUTE);
+    let writes = world.status_writes;
+
+    world.pass(5 * MINUTE);
+
+    assert_eq!(world.status_writes, writes);
+    let Report { chain, cause, .. } = Report::new(&world);
+    assert!(chain.title.ends_with("Only pods of 1.0.0 are ready."), "{}", chain.title);
+    assert!(cause.contains(expected(way).quote) && cause.contains("15 restarts"), "{cause}");
+}
+
 #[test]
 fn a_blocked_version_may_not_be_at_fault_if_the_earlier_one_fails_later() {
     let mut world = updated();

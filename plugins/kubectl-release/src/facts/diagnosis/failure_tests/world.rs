@@ -1,6 +1,6 @@
 //! One Deployment, the operator's real rules, and as much of Kubernetes as they need.
 //!
-//! The Deployment has one replica and the strategy `Recreate`, so each failure is an outage.
+//! The Deployment has one replica, and by default the strategy `Recreate`. So a failure is an outage.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -58,6 +58,8 @@ pub(super) struct World {
     /// When the pod was created, or began to fail.
     since: i64,
     has_rolled_out: bool,
+    /// Whether the first pod still serves beside a new one that fails, as in a rolling update.
+    keeps_old_pod: bool,
     versions: Versions,
     releases: Vec<Release>,
     rollbacks: Vec<Rollback>,
@@ -91,6 +93,7 @@ impl World {
             next_way: None,
             since: START,
             has_rolled_out: true,
+            keeps_old_pod: false,
             versions: Versions::default(),
             releases: Vec::new(),
             rollbacks: Vec::new(),
@@ -123,6 +126,11 @@ impl World {
         });
         self.versions.latest = Some(tag.to_owned());
         self.reconcile();
+    }
+
+    /// Changes the strategy to `RollingUpdate`.
+    pub(super) fn keep_old_pod(&mut self) {
+        self.keeps_old_pod = true;
     }
 
     /// The pods of all later templates fail.
@@ -198,6 +206,10 @@ impl World {
         matches!(self.way, Some(Way::NoPod | Way::SlowStop))
     }
 
+    fn has_old_pod(&self) -> bool {
+        self.keeps_old_pod && self.way.is_some()
+    }
+
     fn last_revision(&self) -> usize {
         self.templates.len() - usize::from(self.waits_for_old_pods())
     }
@@ -233,7 +245,7 @@ impl World {
             })
         };
 
-        let pods = match self.way {
+        let mut pods = match self.way {
             Some(Way::Quota) => Vec::new(),
             Some(Way::NoPod) => {
                 ["web-b", "web-a"].map(|name| pod(name, START, pods::evicted())).into()
@@ -245,6 +257,12 @@ impl World {
             }
             way => vec![pod("web-new", self.since, pods::status(way, self.since, self.now))],
         };
+        if self.has_old_pod() {
+            let mut old = pod("web-old", START, pods::status(None, START, self.now));
+            old["metadata"]["ownerReferences"][0]["uid"] = "set-1".into();
+            old["spec"] = self.pod_spec(1);
+            pods.push(old);
+        }
         from_value(pods.into()).unwrap()
     }
 
@@ -263,6 +281,7 @@ impl World {
         });
 
         let generation = self.templates.len();
+        let strategy = if self.keeps_old_pod { "RollingUpdate" } else { "Recreate" };
         let deployment = json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
             "metadata": {
@@ -271,7 +290,7 @@ impl World {
                 "annotations": self.annotations, "managedFields": [owner],
             },
             "spec": {
-                "replicas": 1, "strategy": { "type": "Recreate" },
+                "replicas": 1, "strategy": { "type": strategy },
                 "template": { "spec": self.pod_spec(generation) },
             },
             "status": self.deployment_status(),
@@ -288,10 +307,11 @@ impl World {
             })
         };
 
+        let is_available = self.way.is_none() || self.has_old_pod();
         let is_complete = self.has_rolled_out || self.waits_for_old_pods();
         let progress = if is_complete { "NewReplicaSetAvailable" } else { "ReplicaSetUpdated" };
         let mut conditions = vec![
-            condition("Available", self.way.is_none(), "Tested", ""),
+            condition("Available", is_available, "Tested", ""),
             condition("Progressing", true, progress, ""),
         ];
         if self.way == Some(Way::Quota) {
@@ -300,8 +320,9 @@ impl World {
 
         let pods = i32::from(!self.waits_for_old_pods() && self.way != Some(Way::Quota));
         json!({
-            "observedGeneration": self.templates.len(), "replicas": pods, "updatedReplicas": pods,
-            "availableReplicas": i32::from(self.way.is_none()), "conditions": conditions,
+            "observedGeneration": self.templates.len(), "updatedReplicas": pods,
+            "replicas": pods + i32::from(self.has_old_pod()),
+            "availableReplicas": i32::from(is_available), "conditions": conditions,
         })
     }
 
@@ -325,9 +346,9 @@ impl World {
         let pods = if self.are_pods_pending {
             Read::Unknown { reason: "not listed yet".to_owned(), read: now }
         } else {
-            let is_new = !self.waits_for_old_pods();
+            let is_new = |pod: &Pod| pod.metadata.name.as_deref() == Some("web-new");
             Read::known(
-                self.pods().iter().map(|pod| PodFacts::from_pod(pod, is_new)).collect(),
+                self.pods().iter().map(|pod| PodFacts::from_pod(pod, is_new(pod))).collect(),
                 now,
             )
         };
