@@ -197,6 +197,8 @@ $ upgrade
 $ kubectl release why statefulset.web
 …
   … ago  annotation testbed/fate removed
+  … ago  annotation testbed/fate added
+…
 Next:   kubectl delete pod web-0 -n shop
 $ kubectl delete pod web-0 -n shop && runs 1.0.1 statefulset.web",
     },
