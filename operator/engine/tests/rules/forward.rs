@@ -341,12 +341,13 @@ const RBAC: &str = "deployments.apps \"web\" is forbidden: User \"system:service
                     cannot patch resource \"deployments\" in API group \"apps\"";
 
 #[rstest]
-#[case::rbac(RBAC.to_owned(), "upgrade Belay's chart")]
-#[case::quoted_by_a_webhook(format!("admission webhook \"w\" denied: {RBAC}"), "make the image meet")]
-#[case::own_policy(format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}"), "kubectl release why")]
+#[case::rbac(RBAC.to_owned(), "upgrade Belay's chart", Some("PermissionMissing"))]
+#[case::quoted_by_a_webhook(format!("admission webhook \"w\" denied: {RBAC}"), "make the image meet", None)]
+#[case::own_policy(format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}"), "kubectl release why", Some("RefusedByBelay"))]
 fn the_advice_for_a_refusal_depends_on_who_has_refused(
     #[case] message: String,
     #[case] advice: &str,
+    #[case] note: Option<&str>,
 ) {
     let mut case = Case::new();
     case.publish("v1.1.0");
@@ -356,6 +357,8 @@ fn the_advice_for_a_refusal_depends_on_who_has_refused(
 
     let steps = steps_for_stall(&mut case);
     assert!(steps[0].starts_with(advice), "{steps:?}");
+    let noted = case.reason("PermissionMissing").or(case.reason("RefusedByBelay"));
+    assert_eq!(noted.as_deref(), note);
 }
 
 #[test]

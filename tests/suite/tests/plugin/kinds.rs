@@ -64,3 +64,37 @@ async fn the_verbs_agree_with_the_operator() -> Result<()> {
     says("status statefulset.db", &["rolled back to v1.1.0"]).await?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn a_version_that_only_cron_jobs_have_is_not_called_healthy() -> Result<()> {
+    let bed = Bed::new("untried").await?;
+    bed.release("v1.0.0").await?;
+    let workload = Workload::job("report").image(APP, &bed.image("1.0.0")).scheduled();
+    let workload =
+        workload.annotation("belay.dev/repo", REPO).annotation("belay.dev/group", "shop");
+    let tool = bed.world.cluster.tool(Binary::Kubectl)?.args(["-n", &bed.namespace]);
+    let tool = tool.args(["create", "--field-manager=helm", "-f", "-"]);
+    tool.input(workload.json().to_string()).ok().await?;
+
+    let wiring = wired(|settings| settings.kinds = WorkloadKind::FOLLOWABLE.into());
+    let operator = Running::start(&bed, wiring)?;
+    bed.wait_for_healthy("cronjob.report", "v1.0.0").await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("cronjob.report", "v1.1.0").await?;
+
+    for (command, expected) in [
+        ("why cronjob.report", "v1.1.0 is in place; the next Job runs it"),
+        ("rollback cronjob.report --yes --wait=2m", "v1.0.0 is in place; the next Job runs it"),
+        ("deploy cronjob.report v1.1.0 --force --dry-run", "no pod tries it before the next Job"),
+    ] {
+        let words: Vec<_> = command.split(' ').collect();
+        let run = async || {
+            let ran = Cli::new(bed.world.cluster, &bed.namespace, &words).run().await;
+            let all = format!("{}{}", ran.stdout, ran.stderr);
+            ensure!(!all.contains("healthy"), "{all}");
+            has(&all, &[expected])
+        };
+        bed.wait(command, run).await?;
+    }
+    operator.stop().await
+}
