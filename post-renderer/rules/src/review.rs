@@ -277,13 +277,14 @@ impl<'a> Chart<'a> {
         let container_key = self.prefix.key(AnnotationKey::Container);
         let mut hints = Vec::new();
         for problem in &problems {
-            let mut fix = "Belay does not update it until that is corrected".to_owned();
+            let mut fix = "Correct that".to_owned();
             if problem.key == container_key
                 && let Some(likely) = likely_containers(workload)
             {
                 let example = self.annotation_line(AnnotationKey::Container, &likely);
                 fix = format!("{fix}, for example with {example}");
             }
+            fix.push_str(". Until then Belay does not update it");
             hints.push(hint(problem.to_string(), fix));
         }
 

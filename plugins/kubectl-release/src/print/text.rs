@@ -110,7 +110,8 @@ impl Line {
     }
 
     /// Shortens the line to `columns` by replacing its middle with `…`. The ends are kept, because
-    /// that is where names and versions differ most.
+    /// that is where names and versions differ most. Of a digest the start is kept, because people
+    /// know it by that.
     #[must_use]
     pub fn elided(&self, style: Style, columns: usize) -> Self {
         let text: Vec<char> = self.plain_text(style).chars().collect();
@@ -119,7 +120,16 @@ impl Line {
             return self.clone();
         }
 
-        let kept = columns.saturating_sub(width(&style.fit_charset("…")));
+        let ellipsis = width(&style.fit_charset("…"));
+        if let Some((name, digest)) = split_off_digest(&self.plain_text(style))
+            && let Some(room) = columns.checked_sub(1 + digest.len() + ellipsis)
+            && room > ellipsis
+        {
+            let name = Self::new().with(first.paint, name).elided(style, room);
+            return name.with(first.paint, format!("@{digest}…"));
+        }
+
+        let kept = columns.saturating_sub(ellipsis);
         let start = &text[..kept / 2];
         let end = &text[text.len() - kept.div_ceil(2)..];
         Self::new().with(first.paint, start.iter().chain(&['…']).chain(end).collect::<String>())
@@ -237,6 +247,17 @@ impl From<String> for Line {
     }
 }
 
+/// Splits `site:latest@sha256:3f9c1ab2…` into the name and the first digits of the digest.
+fn split_off_digest(text: &str) -> Option<(&str, &str)> {
+    const KEPT_DIGITS: usize = 7;
+
+    let (name, digest) = text.rsplit_once('@')?;
+    let digits = digest.strip_prefix("sha256:").unwrap_or(digest);
+    let is_digest =
+        digits.len() > KEPT_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_digest.then(|| (name, &digits[..KEPT_DIGITS]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -274,6 +295,21 @@ mod tests {
             line.render(Style { uses_colour: false, is_ascii_only: true }),
             "a^[[2J x Stalled"
         );
+    }
+
+    #[rstest::rstest]
+    #[case::fits("site:latest@3f9c1ab2d4e5", 24, "site:latest@3f9c1ab2d4e5")]
+    #[case::short_digest("site:latest@3f9c1ab2d4e5", 20, "site:latest@3f9c1ab…")]
+    #[case::whole_digest("site:latest@sha256:3f9c1ab2d4e58a3c4184b7", 20, "site:latest@3f9c1ab…")]
+    #[case::long_name("storefront:latest@3f9c1ab2d4e5", 20, "store…atest@3f9c1ab…")]
+    #[case::no_digest("storefront@2.10.0-alpine", 20, "storefron…0.0-alpine")]
+    fn a_shortened_line_keeps_the_start_of_a_digest(
+        #[case] text: &str,
+        #[case] columns: usize,
+        #[case] expected: &str,
+    ) {
+        let style = Style::default();
+        assert_eq!(Line::from(text).elided(style, columns).render(style), expected);
     }
 
     #[test]

@@ -4,9 +4,11 @@
 //! For example, an autoscaler has set `replicas` to 7 while the chart says 2. A plain upgrade would
 //! reset that field or fail on it, and the user should learn this before the upgrade.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::ClusterFlags};
+use belay_api::{
+    AnnotationPrefix, annotations::AnnotationKey, shell::ClusterFlags, target::StalledReason,
+};
 use belay_ownership::Identity;
 use belay_render_rules::{
     Applier, ApplyMode, Settings,
@@ -50,9 +52,11 @@ pub struct Upgrade<'a> {
     used_belay: bool,
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
-    /// The UIDs of the workloads whose followed images another check reports.
-    reported_uids: &'a BTreeSet<String>,
+    reported: &'a ReportedWorkloads,
 }
+
+/// The workloads whose targets another check reports, by UID, each with its target's stall.
+pub type ReportedWorkloads = BTreeMap<String, Option<StalledReason>>;
 
 impl<'a> Upgrade<'a> {
     /// Prepares the simulation. `record` is the newest revision, and `deployed` the deployed one if
@@ -61,7 +65,7 @@ impl<'a> Upgrade<'a> {
         record: &'a Record,
         deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
-        reported_uids: &'a BTreeSet<String>,
+        reported: &'a ReportedWorkloads,
         cluster_flags: ClusterFlags,
     ) -> Self {
         let apply = match record.method {
@@ -72,7 +76,7 @@ impl<'a> Upgrade<'a> {
         let deployed = chart::to_history(&record.namespace, deployed);
         let settings = Settings { apply, cluster_flags, ..Settings::default() };
         let used_belay = chart::used_belay(record);
-        Self { settings, newest, deployed, used_belay, record, prefix, reported_uids }
+        Self { settings, newest, deployed, used_belay, record, prefix, reported }
     }
 
     /// Returns the findings for the manifest's `objects`. `installed` has the live state of each,
@@ -140,7 +144,7 @@ impl<'a> Upgrade<'a> {
         let live = LiveWorkload::from_object(&installed.live, self.prefix);
         let kept = self.containers_with_kept_image(&live);
         let reported_elsewhere = match &installed.live.metadata.uid {
-            Some(uid) if self.reported_uids.contains(uid) => {
+            Some(uid) if self.reported.contains_key(uid) => {
                 live.followed_by_annotations(self.prefix)
             }
             _ => Vec::new(),
@@ -203,9 +207,22 @@ impl<'a> Upgrade<'a> {
             applier: Applier::Helm,
         };
 
+        // The operator has found the invalid settings of these, and the target's finding has them.
+        let stalled: Vec<_> = installed
+            .iter()
+            .filter_map(|read| Some(&read.as_ref().ok()?.as_ref()?.live))
+            .filter(|live| {
+                let stall = live.uid().and_then(|uid| *self.reported.get(&uid)?);
+                stall == Some(StalledReason::InvalidConfig)
+            })
+            .map(|live| LiveWorkload::from_object(live, self.prefix))
+            .filter_map(|live| review::find_workload(&workloads, &live).map(ToString::to_string))
+            .collect();
+
         chart
             .find_hints()
             .into_iter()
+            .filter(|hint| hint.topic != Topic::InvalidSetting || !stalled.contains(&hint.workload))
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
             .map(|hint| {
                 let message = format!("{}: {}", hint.workload, hint.problem);

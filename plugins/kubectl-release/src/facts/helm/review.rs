@@ -36,6 +36,14 @@ pub fn chart_workloads(
     workloads
 }
 
+/// Finds a live workload among those of a chart.
+pub fn find_workload<'w>(
+    workloads: &'w [ChartWorkload],
+    live: &LiveWorkload,
+) -> Option<&'w ChartWorkload> {
+    workloads.iter().find(|workload| is_same_workload(workload, live))
+}
+
 fn is_same_workload(workload: &ChartWorkload, live: &LiveWorkload) -> bool {
     workload.kind == live.kind && workload.name == live.name
 }

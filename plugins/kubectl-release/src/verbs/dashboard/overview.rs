@@ -1,7 +1,7 @@
 //! The list of all targets, in sections by how much they need a person.
 
 use askama::Template;
-use belay_api::{Release, reasons::TargetReadyReason, target::Gate};
+use belay_api::{NamedValue as _, Release, reasons::TargetReadyReason, target::Gate};
 use kube::ResourceExt as _;
 
 use super::{
@@ -104,13 +104,33 @@ impl Urgency {
         }
     }
 
-    fn tone(self) -> &'static str {
-        tone(match self {
+    fn icon(self) -> Icon {
+        match self {
             Self::NeedsPerson => Icon::Warn,
             Self::InProgress => Icon::Busy,
             Self::Waiting => Icon::Idle,
             Self::UpToDate => Icon::Good,
-        })
+        }
+    }
+
+    fn tone(self) -> &'static str {
+        tone(self.icon())
+    }
+
+    /// The badge of a row in this section. That is the target's own, unless its colour would
+    /// contradict the section. The list knows more than the status, such as the workload's pods.
+    fn badge(self, (icon, state): (Icon, String)) -> (Icon, String) {
+        if icon == self.icon() || (icon == Icon::Bad && self == Self::NeedsPerson) {
+            return (icon, state);
+        }
+
+        let state = match self {
+            Self::NeedsPerson => words::NEEDS_ATTENTION,
+            Self::InProgress => TargetReadyReason::Progressing.as_str(),
+            Self::Waiting => words::WAITING,
+            Self::UpToDate => TargetReadyReason::Ready.as_str(),
+        };
+        (self.icon(), state.to_owned())
     }
 }
 
@@ -260,7 +280,7 @@ impl TargetRow {
             None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
         };
 
-        let (icon, state) = words::state(&summary, status);
+        let (icon, state) = urgency.badge(words::state(&summary, status));
         Self {
             urgency,
             target: NamespacedName::from_object(target),
@@ -316,10 +336,12 @@ mod tests {
                 "lastTransitionTime": "2026-01-01T00:00:00Z",
             })
         };
-        let mut conditions = vec![condition("Ready", state)];
-        if state == "Progressing" {
-            conditions.push(condition("Progressing", "Rolling"));
-        }
+        let rolling = [condition("Ready", "Progressing"), condition("Progressing", "Rolling")];
+        let conditions = match state {
+            "Progressing" => rolling.to_vec(),
+            "Crashing" => [&rolling[..], &[condition("CrashLoop", "CrashLoop")]].concat(),
+            _ => vec![condition("Ready", state)],
+        };
         let candidates: Vec<_> =
             gate.iter().map(|gate| json!({ "tag": "v2", "gate": gate })).collect();
         let target = json!({
@@ -333,22 +355,24 @@ mod tests {
     }
 
     #[rstest]
-    #[case("Stalled", None, Urgency::NeedsPerson)]
-    #[case("RolledBack", Some("Blocked"), Urgency::NeedsPerson)]
-    #[case("Unknown", None, Urgency::NeedsPerson)]
-    #[case("Ready", Some("Approval"), Urgency::NeedsPerson)]
-    #[case("Ready", Some("RegistryDenied"), Urgency::NeedsPerson)]
-    #[case("Progressing", None, Urgency::InProgress)]
-    #[case("Held", None, Urgency::Waiting)]
-    #[case("Ready", Some("Window"), Urgency::Waiting)]
-    #[case("Ready", Some("Blocked"), Urgency::Waiting)]
-    #[case("Ready", Some("Lower"), Urgency::UpToDate)]
-    #[case("Ready", Some("Range"), Urgency::UpToDate)]
-    #[case("Held", Some("Range"), Urgency::Waiting)]
-    fn state_and_gate_decide_the_section_of_a_target(
+    #[case("Stalled", None, Urgency::NeedsPerson, (Icon::Bad, "Stalled"))]
+    #[case("RolledBack", Some("Blocked"), Urgency::NeedsPerson, (Icon::Bad, "Rolled back"))]
+    #[case("Unknown", None, Urgency::NeedsPerson, (Icon::Warn, "Unknown"))]
+    #[case("Ready", Some("Approval"), Urgency::NeedsPerson, (Icon::Warn, "Needs approval"))]
+    #[case("Ready", Some("RegistryDenied"), Urgency::NeedsPerson, (Icon::Warn, "Needs attention"))]
+    #[case("Crashing", None, Urgency::NeedsPerson, (Icon::Bad, "Crashing"))]
+    #[case("Progressing", None, Urgency::InProgress, (Icon::Busy, "Progressing"))]
+    #[case("Held", None, Urgency::Waiting, (Icon::Idle, "Held"))]
+    #[case("Ready", Some("Window"), Urgency::Waiting, (Icon::Idle, "Waiting"))]
+    #[case("Ready", Some("Blocked"), Urgency::Waiting, (Icon::Idle, "Waiting"))]
+    #[case("Ready", Some("Lower"), Urgency::UpToDate, (Icon::Good, "Ready"))]
+    #[case("Ready", Some("Range"), Urgency::UpToDate, (Icon::Good, "Ready"))]
+    #[case("Held", Some("Range"), Urgency::Waiting, (Icon::Idle, "Held"))]
+    fn state_and_gate_decide_the_section_and_the_badge_of_a_target(
         #[case] state: &str,
         #[case] gate: Option<&str>,
         #[case] expected: Urgency,
+        #[case] badge: (Icon, &str),
     ) {
         let data = OverviewData {
             fleet: Fleet::default(),
@@ -359,6 +383,7 @@ mod tests {
         let row = TargetRow::new(&data, &member(state, gate), &options());
 
         assert_eq!(row.urgency, expected);
+        assert_eq!((row.icon, row.state.as_str()), badge);
         if gate == Some("Range") {
             assert!(!row.message.contains("v2") && row.next.is_none(), "{}", row.message);
         }

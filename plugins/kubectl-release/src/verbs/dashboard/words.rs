@@ -4,7 +4,7 @@
 use belay_api::{
     conditions::find,
     reasons::TargetReadyReason,
-    target::{CandidateStatus, Gate, ProgressingReason, TargetStatus},
+    target::{CandidateStatus, Gate, Note, ProgressingReason, TargetStatus},
 };
 use belay_engine::{advice::Explanation, commits};
 use jiff::Timestamp;
@@ -12,28 +12,47 @@ use jiff::Timestamp;
 use crate::{
     facts::{
         age,
-        obstacle::{is_block, next_try},
+        obstacle::{has_rollout_problem, is_block, next_try, note_message, versions_at_gates},
         summary::TargetSummary,
     },
     print::Icon,
     verbs::status::backlog::needs_person,
 };
 
+pub(super) const NEEDS_ATTENTION: &str = "Needs attention";
+pub(super) const WAITING: &str = "Waiting";
+
 /// Returns the state of a target, which is the same in the list and on its own page.
 pub(super) fn state(summary: &TargetSummary, status: Option<&TargetStatus>) -> (Icon, String) {
-    // A target stays Ready while a newer version waits for a person. That word would look wrong
-    // among the targets that need one.
-    let mut gates = status
-        .into_iter()
-        .flat_map(|status| &status.candidates)
-        .filter_map(CandidateStatus::known_gate);
-    if summary.is_ready() && gates.any(|gate| needs_person(gate) && !is_block(gate)) {
-        return (Icon::Warn, "Waiting".to_owned());
+    let has_note = |note| status.is_some_and(|status| note_message(status, note).is_some());
+    if !summary.is_bad() && has_note(Note::CrashLoop) {
+        return (Icon::Bad, "Crashing".to_owned());
+    }
+    if !summary.is_bad() && has_rollout_problem(summary) {
+        return (Icon::Warn, "Stuck".to_owned());
+    }
+
+    // A target stays Ready while a newer version waits. That word would look wrong among the
+    // targets that wait, or that need a person.
+    if summary.is_ready()
+        && let Some((icon, text)) = status.and_then(describe_wait)
+    {
+        return (icon, text.to_owned());
     }
 
     match summary.reason {
         Some(TargetReadyReason::RolledBack) => (summary.icon(), "Rolled back".to_owned()),
         _ => (summary.icon(), summary.reason_text.clone()),
+    }
+}
+
+/// Says whom a newer version waits for, if one does.
+fn describe_wait(status: &TargetStatus) -> Option<(Icon, &'static str)> {
+    let mut gates = status.candidates.iter().filter_map(CandidateStatus::known_gate);
+    match gates.find(|gate| needs_person(*gate) && !is_block(*gate)) {
+        Some(Gate::Approval) => Some((Icon::Warn, "Needs approval")),
+        Some(_) => Some((Icon::Warn, NEEDS_ATTENTION)),
+        None => versions_at_gates(status).next().map(|_| (Icon::Idle, WAITING)),
     }
 }
 

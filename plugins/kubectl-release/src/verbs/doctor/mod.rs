@@ -8,8 +8,6 @@ mod targets;
 mod text;
 mod write_access;
 
-use std::collections::BTreeSet;
-
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
@@ -24,7 +22,7 @@ use super::{display::pluralize, version::PLUGIN_VERSION};
 use crate::{
     Cluster, Error, Exit, Session,
     facts::{
-        doctor::{Check, Finding, Guards, Level},
+        doctor::{Check, Finding, Guards, Level, ReportedWorkloads},
         version::operator_version,
     },
     print::{Line, object},
@@ -44,7 +42,7 @@ pub(crate) async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<
     if let Some(name) = &args.release {
         let namespace = &cluster.namespace;
         // No target has been checked, so no workload has findings yet.
-        let reported_uids = BTreeSet::new();
+        let reported_uids = ReportedWorkloads::new();
         let findings = release_checker.check_release(namespace, name, &reported_uids).await?;
         return report_findings(
             findings,

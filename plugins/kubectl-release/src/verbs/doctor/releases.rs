@@ -1,7 +1,5 @@
 //! The checks of Helm releases. They work without Belay in the cluster.
 
-use std::collections::BTreeSet;
-
 use belay_api::{AnnotationPrefix, shell::quote};
 use futures::{StreamExt as _, stream};
 
@@ -9,7 +7,7 @@ use super::{NO_OBJECT, args::DoctorArgs, targets::CheckedTargets};
 use crate::{
     Cluster, Error,
     facts::{
-        doctor::{Check, Finding, Guards, Upgrade},
+        doctor::{Check, Finding, Guards, ReportedWorkloads, Upgrade},
         helm::{
             Record,
             chart::{self, ParsedManifest},
@@ -56,7 +54,7 @@ impl<'a> HelmReleaseChecker<'a> {
 
         let checks = releases.into_iter().map(|release| async move {
             let NamespacedName { namespace, name } = &release;
-            match self.check_release(namespace, name, &checked.workload_uids).await {
+            match self.check_release(namespace, name, &checked.workloads).await {
                 Ok(findings) => findings,
                 Err(error) => vec![unknown_forecast(release.to_string(), &error)],
             }
@@ -64,13 +62,13 @@ impl<'a> HelmReleaseChecker<'a> {
         stream::iter(checks).buffered(MAX_CONCURRENT_READS).concat().await
     }
 
-    /// Checks one Helm release. It skips the followed images of the workloads with the given UIDs,
-    /// which already have findings.
+    /// Checks one Helm release. It skips what the findings about the `reported` workloads say
+    /// already.
     pub(super) async fn check_release(
         &self,
         namespace: &str,
         name: &str,
-        reported_uids: &BTreeSet<String>,
+        reported: &ReportedWorkloads,
     ) -> Result<Vec<Finding>, Error> {
         let secrets = self.cluster.read_helm_records(namespace, name).await?;
         let records = secrets.iter().map(record::decode).collect::<Result<Vec<Record>, _>>();
@@ -88,7 +86,7 @@ impl<'a> HelmReleaseChecker<'a> {
         let ParsedManifest { objects, errors } = chart::parse_manifest(&newest.manifest);
         let previous = records.get(1);
         let upgrade =
-            Upgrade::new(newest, previous, self.prefix, reported_uids, self.cluster.flags.clone());
+            Upgrade::new(newest, previous, self.prefix, reported, self.cluster.flags.clone());
         let installed = self
             .cluster
             .read_installed_objects(

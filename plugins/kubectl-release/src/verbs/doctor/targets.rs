@@ -17,7 +17,7 @@ use super::{NO_OBJECT, args::DoctorArgs, install::InstallationReport};
 use crate::{
     Cluster, Error,
     facts::{
-        doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
+        doctor::{Check, Finding, Guards, Level, ReportedWorkloads, TargetInputs, check_target},
         summary::TargetSummary,
     },
     read::{
@@ -36,8 +36,7 @@ const MAX_CONCURRENT_READS: usize = 32;
 #[derive(Default)]
 pub(super) struct CheckedTargets {
     pub(super) findings: Vec<Finding>,
-    /// The UIDs of the targets' workloads.
-    pub(super) workload_uids: BTreeSet<String>,
+    pub(super) workloads: ReportedWorkloads,
     /// Each target's Helm release, if that has records.
     pub(super) helm_releases: BTreeSet<NamespacedName>,
 }
@@ -45,7 +44,7 @@ pub(super) struct CheckedTargets {
 impl CheckedTargets {
     fn add(&mut self, other: Self) {
         self.findings.extend(other.findings);
-        self.workload_uids.extend(other.workload_uids);
+        self.workloads.extend(other.workloads);
         self.helm_releases.extend(other.helm_releases);
     }
 }
@@ -170,10 +169,12 @@ fn check_snapshot(
     let findings = check_target(&TargetInputs { snapshot, prefix: &prefix, guards }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
+    let stall =
+        TargetSummary::from_status(snapshot.status()).stalled.and_then(|stall| stall.reason);
     let release = snapshot.helm_records.items().first().and_then(NamespacedName::from_helm_record);
     CheckedTargets {
         findings,
-        workload_uids: uid.into_iter().collect(),
+        workloads: uid.map(|uid| (uid, stall)).into_iter().collect(),
         helm_releases: release.into_iter().collect(),
     }
 }

@@ -49,6 +49,8 @@ pub(super) struct TargetPage {
     notices: Vec<String>,
     /// `None` for a target that a pipeline deploys.
     diagnosis: Option<DiagnosisText>,
+    /// What a person can do about the approval that the diagnosis asks for.
+    approval_buttons: Vec<Button>,
     changes: Option<Changes>,
     last_lines: Option<LastLines>,
     remarks: Vec<Badge>,
@@ -106,6 +108,7 @@ impl TargetPage {
             outages: snapshot.outage().into_iter().cloned().collect(),
             notices: inputs.notices(),
             diagnosis: None,
+            approval_buttons: Vec::new(),
             changes: None,
             last_lines: None,
             remarks: Vec::new(),
@@ -130,6 +133,7 @@ impl TargetPage {
             None => Badge::new(icon, state),
         };
         page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
+        page.approval_buttons = inputs.approval_buttons(&diagnosis);
         page.changes.clone_from(&diagnosis.changes);
         page.last_lines = LastLines::find(snapshot, &inputs.prefix, options.now);
         page.remarks = inputs.remarks(&diagnosis);

@@ -123,3 +123,18 @@ fn the_page_offers_the_actions_that_fit_the_gate(
     verbs.retain(|verb| *verb != "rollback");
     assert_eq!(verbs, expected);
 }
+
+#[rstest]
+#[case::approval("Approval", true, true)]
+#[case::without_permission("Approval", false, false)]
+#[case::window("Window", true, false)]
+fn the_banner_for_an_approval_has_the_button(
+    #[case] gate: &str,
+    #[case] can_act: bool,
+    #[case] has_button: bool,
+) {
+    let page = html(&snapshot("v2", gate), can_act);
+    let (_, rest) = page.split_once(r#"<section id="diagnosis""#).unwrap();
+    let (banner, _) = rest.split_once("</section>").unwrap();
+    assert_eq!(banner.contains(">Approve<"), has_button, "{banner}");
+}

@@ -9,6 +9,7 @@ use belay_engine::history::tag;
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
+        diagnosis::{CauseOrigin, Diagnosis},
         obstacle::{is_block, is_eligible, outside_range},
         plan::running_release,
     },
@@ -66,6 +67,19 @@ impl PageInputs<'_> {
             });
         }
         versions
+    }
+
+    /// The buttons of the version for which the diagnosis asks for an approval, if it does.
+    pub(super) fn approval_buttons(&self, diagnosis: &Diagnosis) -> Vec<Button> {
+        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
+        let Some(CauseOrigin::Candidate { tag, gate: Some(Gate::Approval) }) = origin else {
+            return Vec::new();
+        };
+
+        let mut candidates =
+            self.snapshot.status().into_iter().flat_map(|status| &status.candidates);
+        let waiting = candidates.find(|candidate| candidate.tag == *tag);
+        waiting.map(|candidate| self.version_buttons(candidate)).unwrap_or_default()
     }
 
     fn version_buttons(&self, candidate: &CandidateStatus) -> Vec<Button> {
