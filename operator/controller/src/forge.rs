@@ -59,7 +59,10 @@ pub(crate) fn source_fact(
             let reason = format!("GitHub refuses the request for {} ({status})", query.repo);
             return Some(Fact::Unknown { reason, read });
         }
-        Err(ReadFailure::Failed { message: reason, .. }) => {
+        Err(
+            ReadFailure::Failed { message: reason, .. }
+            | ReadFailure::ProxyRefusedPassword { message: reason },
+        ) => {
             return Some(Fact::Unknown { reason: reason.clone(), read });
         }
     };

@@ -62,6 +62,8 @@ enum PollAnswer {
     Known(SourceAnswer),
     /// The poll failed. The text says why, for users.
     Unknown(String),
+    /// The same, if the cause is that the proxy has refused its password.
+    ProxyRefusedPassword(String),
 }
 
 impl TagPoller {
@@ -89,6 +91,11 @@ impl TagPoller {
     /// When the registry last answered a request with a complete list.
     pub(crate) fn last_read(&self, request: &TagRequest) -> Option<Timestamp> {
         self.subscriptions().last_read(request)
+    }
+
+    /// Whether the last poll for a request has failed because the proxy refused its password.
+    pub(crate) fn is_refused_by_proxy(&self, request: &TagRequest) -> bool {
+        self.subscriptions().is_refused_by_proxy(request)
     }
 
     pub(crate) fn is_followed_by(&self, target: &TargetId) -> bool {
@@ -300,7 +307,7 @@ impl TagPoller {
         for request in requests {
             let fact = match answer {
                 PollAnswer::Known(answer) => Fact::known(answer.clone(), read),
-                PollAnswer::Unknown(why) => {
+                PollAnswer::Unknown(why) | PollAnswer::ProxyRefusedPassword(why) => {
                     let repository = &request.query.repository;
                     let why = match &request.query.fixed_tag {
                         Some(tag) => format!("read {repository}:{tag}: {why}"),
@@ -310,7 +317,8 @@ impl TagPoller {
                 }
             };
 
-            let targets = self.subscriptions().store(request, fact);
+            let is_proxy_refusal = matches!(answer, PollAnswer::ProxyRefusedPassword(_));
+            let targets = self.subscriptions().store(request, fact, is_proxy_refusal);
             for target in targets {
                 self.queue.enqueue(&Key::Target(target));
             }
@@ -337,6 +345,9 @@ fn value_or_answer<T>(
             SourceAnswer::NotAllowed
         }
         Err(RegistryError::Throttled { until, .. }) => SourceAnswer::Throttled { until },
+        Err(error @ RegistryError::ProxyRefusedPassword(_)) => {
+            return Err(PollAnswer::ProxyRefusedPassword(describe_failure(&error)));
+        }
         Err(error) => return Err(PollAnswer::Unknown(describe_failure(&error))),
     };
     Err(PollAnswer::Known(answer))

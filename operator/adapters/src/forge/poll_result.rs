@@ -6,6 +6,7 @@ use belay_engine::selection::{ListedVersion, Versions, WantedReleases};
 use jiff::Timestamp;
 
 use super::ForgeError;
+use crate::egress::RefusedPassword;
 
 /// The repository that a name currently refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub enum ReadFailure {
         /// A label for metrics.
         category: &'static str,
     },
+    /// The proxy has refused its password.
+    ProxyRefusedPassword { message: String },
 }
 
 impl ReadFailure {
@@ -47,9 +50,12 @@ impl ReadFailure {
 impl From<&ForgeError> for ReadFailure {
     fn from(error: &ForgeError) -> Self {
         let message = belay_connect::error_chain(error);
-        Self::Failed {
-            message: belay_api::limits::clip(&message, belay_api::limits::ITEM_MESSAGE),
-            category: error.category(),
+        let message = belay_api::limits::clip(&message, belay_api::limits::ITEM_MESSAGE);
+        match error {
+            ForgeError::Transport { source, .. } if source.is::<RefusedPassword>() => {
+                Self::ProxyRefusedPassword { message }
+            }
+            _ => Self::Failed { message, category: error.category() },
         }
     }
 }

@@ -316,7 +316,12 @@ impl FollowedRepo {
                 PollOutcome::Read
             }
             Some(ReadFailure::Throttled { until }) => PollOutcome::Throttled { until: *until },
-            Some(ReadFailure::Hidden | ReadFailure::Denied { .. } | ReadFailure::Failed { .. }) => {
+            Some(
+                ReadFailure::Hidden
+                | ReadFailure::Denied { .. }
+                | ReadFailure::Failed { .. }
+                | ReadFailure::ProxyRefusedPassword { .. },
+            ) => {
                 self.failures = self.failures.saturating_add(1);
                 PollOutcome::Failed { in_a_row: self.failures }
             }

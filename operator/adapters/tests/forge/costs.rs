@@ -239,6 +239,11 @@ async fn a_proxys_refused_password_is_sent_once(#[values("http", "https")] schem
         futures::future::join_all(repos.iter().map(|repo| forge.read(repo, &wants))).await
     {
         assert!(format!("{reading:?}").contains("refused the password"), "{reading:?}");
+        let failure = reading.first_failure();
+        assert!(matches!(
+            failure,
+            Some(belay_adapters::forge::ReadFailure::ProxyRefusedPassword { .. })
+        ));
     }
     assert_eq!(server.refusals(), 1);
 }

@@ -96,6 +96,10 @@ pub(crate) fn word<T: Tag>(answer: &Result<ForgeResponse<T>, ForgeError>) -> Str
             failure: ReadFailure::Failed { message, category }, ..
         }) => message.replace("GitHub answered", category),
         Ok(ForgeResponse::Unknown { failure: ReadFailure::Hidden, .. }) => "hidden".to_owned(),
+        Ok(ForgeResponse::Unknown {
+            failure: ReadFailure::ProxyRefusedPassword { message },
+            ..
+        }) => message.clone(),
         Err(error) => error.category().to_owned(),
     }
 }

@@ -55,6 +55,7 @@ struct SourceFacts {
     answer: Option<Fact<SourceAnswer>>,
     /// When the source last gave a complete list.
     read_at: Option<Timestamp>,
+    is_refused_by_proxy: bool,
 }
 
 /// Converts a ReleaseTarget into the form that the engine reads.
@@ -138,6 +139,7 @@ impl Operator {
             let source = SourceFacts {
                 answer: self.source_answer(request),
                 read_at: self.source_read_at(request),
+                is_refused_by_proxy: self.is_refused_by_proxy(request),
             };
             let is_source_pending = source.answer.is_none();
             let observed =
@@ -185,7 +187,7 @@ impl Operator {
                 Some(watch) => watch.facts(&workload.facts),
                 None => Fact::Unknown { reason: "the pods are not watched".to_owned(), read: now },
             };
-            let limitations = self.observe_limitations(workload, watch);
+            let limitations = self.observe_limitations(workload, watch, source.is_refused_by_proxy);
 
             Observed {
                 namespace: key.namespace().to_owned(),
@@ -209,8 +211,14 @@ impl Operator {
         })
     }
 
-    fn observe_limitations(&self, workload: &Workload, watch: Option<&PodWatch>) -> Limitations {
+    fn observe_limitations(
+        &self,
+        workload: &Workload,
+        watch: Option<&PodWatch>,
+        proxy_refuses_password: bool,
+    ) -> Limitations {
         Limitations {
+            proxy_refuses_password,
             pod_polling_reason: watch.and_then(PodWatch::limitation),
             pods_pending: workload.pod_selector.is_some() && watch.is_none_or(PodWatch::is_pending),
             cannot_read_nodes: !self.image_checker.config.check_platforms,

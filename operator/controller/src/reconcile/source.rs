@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_adapters::forge::{LastPoll, LastRead};
+use belay_adapters::forge::{LastPoll, LastRead, ReadFailure};
 use belay_engine::{
     Timestamp,
     observed::{Fact, SourceAnswer},
@@ -109,6 +109,20 @@ impl Operator {
                 if is_private && !access.may_be_private { None } else { Some(started_at) }
             }
             SourceRequest::Tags(request) => self.tag_poller.last_read(request),
+        }
+    }
+
+    /// Whether the last poll has failed because the proxy refused its password.
+    pub(super) fn is_refused_by_proxy(&self, request: &SourceRequest) -> bool {
+        match request {
+            SourceRequest::None | SourceRequest::NotAllowed => false,
+            SourceRequest::Releases { query, .. } => {
+                self.github_poller.last_poll(&query.repo).is_some_and(|last_poll| {
+                    let failure = last_poll.result.first_failure();
+                    matches!(failure, Some(ReadFailure::ProxyRefusedPassword { .. }))
+                })
+            }
+            SourceRequest::Tags(request) => self.tag_poller.is_refused_by_proxy(request),
         }
     }
 

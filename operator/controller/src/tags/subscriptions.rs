@@ -55,6 +55,8 @@ struct Subscription {
     request: TagRequest,
     targets: BTreeSet<TargetId>,
     answer: Option<Fact<SourceAnswer>>,
+    /// Whether the answer is unknown because the proxy has refused its password.
+    is_refused_by_proxy: bool,
     last_read: Option<Timestamp>,
     /// The number of consecutive polls that failed.
     failures: u32,
@@ -76,6 +78,10 @@ impl Subscriptions {
 
     pub(super) fn last_read(&mut self, request: &TagRequest) -> Option<Timestamp> {
         self.subscription(request)?.last_read
+    }
+
+    pub(super) fn is_refused_by_proxy(&mut self, request: &TagRequest) -> bool {
+        self.subscription(request).is_some_and(|subscription| subscription.is_refused_by_proxy)
     }
 
     pub(super) fn contains(&self, target: &TargetId) -> bool {
@@ -138,6 +144,7 @@ impl Subscriptions {
             request,
             targets: BTreeSet::from([target.clone()]),
             answer: None,
+            is_refused_by_proxy: false,
             last_read: None,
             failures: 0,
             polls_to_skip: 0,
@@ -185,6 +192,7 @@ impl Subscriptions {
         &mut self,
         request: &TagRequest,
         answer: Fact<SourceAnswer>,
+        is_refused_by_proxy: bool,
     ) -> BTreeSet<TargetId> {
         let Some(subscription) = self.subscription(request) else { return BTreeSet::new() };
 
@@ -208,6 +216,7 @@ impl Subscriptions {
         let is_same =
             subscription.answer.as_ref().is_some_and(|before| before.get() == answer.get());
         subscription.answer = Some(answer);
+        subscription.is_refused_by_proxy = is_refused_by_proxy;
         if is_same {
             return BTreeSet::new();
         }

@@ -162,4 +162,6 @@ pub struct Limitations {
     pub cannot_read_nodes: bool,
     /// Whether the API server has refused the last read of the workload's pull secrets.
     pub cannot_read_pull_secrets: bool,
+    /// Whether the last poll of the source has failed because the proxy refused its password.
+    pub proxy_refuses_password: bool,
 }

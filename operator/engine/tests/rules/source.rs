@@ -59,11 +59,15 @@ fn a_source_failure_is_shown_at_once_and_stalls_the_target_if_it_lasts(
 }
 
 #[rstest]
-#[case("timeout", "check that the service is up")]
-#[case(belay_engine::stored::PROXY_REFUSES_PASSWORD, "have the proxy allow this host")]
-fn a_proxy_that_refuses_the_password_gets_its_own_advice(#[case] why: &str, #[case] advice: &str) {
+#[case(false, "check that the service is up")]
+#[case(true, "have the proxy allow this host")]
+fn a_proxy_that_refuses_the_password_gets_its_own_advice(
+    #[case] is_refused: bool,
+    #[case] advice: &str,
+) {
     let mut case = Case::new();
-    fail(&mut case, Err(why));
+    fail(&mut case, Err("no answer"));
+    case.observed.limitations.proxy_refuses_password = is_refused;
     case.work(HOUR);
 
     let steps = crate::forward::steps_for_stall(&mut case);

@@ -35,6 +35,9 @@ pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     if let Some(note) = note_about_pull_secrets(target) {
         findings.note(note, "");
     }
+    if target.observed.limitations.proxy_refuses_password {
+        findings.note(Note::ProxyRefusesPassword, "");
+    }
     match stall {
         Some(stall) => findings.stall(stall, message),
         None => findings.wake(stalls_at),
