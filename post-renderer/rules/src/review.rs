@@ -176,12 +176,10 @@ impl<'a> Chart<'a> {
             Chart { workloads: &earlier(), ..self }.find_hints()
         };
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
-        // A pipe has no earlier revision, so it would repeat the hint about `kinds` for ever.
-        if self.applier == Applier::Kubectl {
-            for application in applications.iter().filter(|found| found.is_all_updated(kept)) {
-                let main_workload = application.main_workload.to_string();
-                hints.retain(|hint| hint.topic != Topic::Kind || hint.workload != main_workload);
-            }
+        // Once the operator has updated every part, `kinds` is known to be right.
+        for application in applications.iter().filter(|found| found.is_all_updated(kept)) {
+            let main_workload = application.main_workload.to_string();
+            hints.retain(|hint| hint.topic != Topic::Kind || hint.workload != main_workload);
         }
 
         let mut messages = Messages::default();

@@ -17,7 +17,6 @@ use belay_workload::{
 
 use super::{Hint, Topic, describe_kind_limit, followed_image};
 use crate::{
-    Applier,
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
@@ -212,10 +211,8 @@ impl<'a> Application<'a> {
             return None;
         }
 
-        let fix = match self.chart.applier {
-            Applier::Helm => "Check that value in Belay's own Helm release",
-            Applier::Kubectl => "Check that value in Belay's installation",
-        };
+        // `belay` does not read the operator's values, so the value may be right already.
+        let fix = "`kubectl release doctor` tells you if it does not";
         Some(self.hint(Topic::Kind, limits.join(", and "), fix.to_owned()))
     }
 

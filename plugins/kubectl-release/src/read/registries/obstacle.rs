@@ -100,8 +100,9 @@ fn are_pulls_used_up(error: &RegistryError) -> bool {
         if until.duration_since(Timestamp::now()) > MAX_PAUSE)
 }
 
-/// Describes a failure in the same words for each repository of a registry.
-pub(super) fn describe(error: &RegistryError) -> String {
+/// Describes a failure in the same words for each repository of `registry`. People read it beside
+/// that name, so a failed connection names only another host.
+pub(super) fn describe(error: &RegistryError, registry: &str) -> String {
     match error {
         RegistryError::NotAllowed { refusal, .. } => refusal.to_string(),
         RegistryError::RealmRefused { realm, .. } => {
@@ -119,7 +120,11 @@ pub(super) fn describe(error: &RegistryError) -> String {
             let causes = std::iter::successors(Some(source as &dyn std::error::Error), |cause| {
                 cause.source()
             });
-            format!("ask {host}: {}", causes.last().unwrap_or(source))
+            let cause = causes.last().unwrap_or(source);
+            if host == registry { cause.to_string() } else { format!("ask {host}: {cause}") }
+        }
+        RegistryError::Deadline { host, seconds } if host == registry => {
+            format!("no whole answer within {seconds} s")
         }
         _ => error_chain(error),
     }

@@ -235,7 +235,7 @@ impl<'a> RepositoryReader<'a> {
     /// Keeps what the user can do about an error, and describes it.
     fn record(&mut self, error: &RegistryError) -> String {
         self.obstacles.extend(Obstacle::from_error(error, &self.image));
-        describe(error)
+        describe(error, self.image.registry())
     }
 }
 

@@ -116,7 +116,6 @@ fn causes(rows: &[&Row<'_>]) -> Vec<String> {
             Some(question) if finding.is_registry_failure => {
                 let registry = question.image.repository().host();
                 let messages = by_registry.entry(registry).or_default();
-                let message = message.strip_prefix(&format!("ask {registry}: ")).unwrap_or(message);
                 *messages.entry(message).or_default() += 1;
             }
             _ => others.entry(message).or_default().push(used.workload()),
