@@ -16,13 +16,14 @@ use belay_api::{
 use belay_engine::{
     advice::{Explanation, IN_PLACE_FOR_NEXT_JOB, explain, is_block},
     annotations::Source,
-    history::{condition, is_same_tag, last_activation, tag},
+    history::{condition, images, is_same_tag, last_activation, name, tag},
 };
 use jiff::Timestamp;
 
 use super::{
     age,
     diagnosis::{CauseOrigin, Diagnosis, Severity},
+    digest::ImageDigest,
     history::has_never_started,
     live::{LiveWorkload, MANUAL_SOURCE, shorten_digest},
     obstacle::{note_message, selected_candidate},
@@ -98,7 +99,11 @@ impl ChainInputs<'_> {
         let current = self.status.current.as_ref();
         let running =
             current.and_then(|current| current.tag.as_deref().or(current.image.as_deref()));
-        let running = running.unwrap_or("an unknown image");
+        // The status names no image while the settings are invalid, but the workload does.
+        let containers =
+            self.live.map(|live| followed_containers(self.snapshot, live, self.prefix));
+        let in_workload = containers.and_then(|all| Some(all.first()?.version()));
+        let running = running.or(in_workload.as_deref()).unwrap_or("an unknown image");
         let active = self.snapshot.active_release();
         let state = &self.diagnosis.state;
         let instead = serving_instead(self.snapshot, self.prefix).filter(|_| state.is_unsettled());
@@ -303,12 +308,7 @@ impl ChainInputs<'_> {
                 }
                 None => NO_PROBLEM.to_owned(),
             },
-            UpdateStep::Image => {
-                match self.status.current.as_ref().and_then(|current| current.digest.as_deref()) {
-                    Some(digest) => format!("it exists, as {}", shorten_digest(digest)),
-                    None => NO_PROBLEM.to_owned(),
-                }
-            }
+            UpdateStep::Image => self.describe_image().unwrap_or_else(|| NO_PROBLEM.to_owned()),
             UpdateStep::Apply => self.describe_owners(),
             UpdateStep::Rollout => self.describe_replicas(),
             UpdateStep::Health => match self.health_details() {
@@ -316,6 +316,23 @@ impl ChainInputs<'_> {
                 None => self.describe_health(),
             },
         }
+    }
+
+    /// Names the digest of the version that the update is about, which may not be the running one.
+    fn describe_image(&self) -> Option<String> {
+        let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.release.as_deref());
+        let release = match wanted {
+            Some(wanted) => self.snapshot.releases.values().find(|release| name(release) == wanted),
+            None if self.wanted_version().is_some() => None,
+            None => self.snapshot.active_release(),
+        };
+
+        Some(match ImageDigest::from_record(images(release?).first()?)? {
+            ImageDigest::Pinned(digest) => format!("it exists, as {}", shorten_digest(digest)),
+            ImageDigest::Checked(digest) => {
+                format!("it exists, and was checked as {}; not pinned", shorten_digest(digest))
+            }
+        })
     }
 
     /// Describes a step after the cause. The owners, replicas and health are those of the workload
