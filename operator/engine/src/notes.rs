@@ -7,7 +7,7 @@
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
     conditions::{find, find_true},
-    target::{Note, TargetStatus},
+    target::{CandidateStatus, Gate, Note, TargetStatus},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -38,6 +38,16 @@ pub fn lacks_permission(status: &TargetStatus) -> bool {
 /// somebody else's admission policy or webhook, and may be about the image.
 pub fn is_refused_by_rbac_or_belay(status: &TargetStatus) -> bool {
     lacks_permission(status) || has_note(&status.conditions, Note::RefusedByBelay)
+}
+
+/// The note `TagMoved`, if it is about the running image. A candidate whose tag has moved gets the
+/// same note, and a gate besides.
+pub fn running_tag_moved(status: &TargetStatus) -> Option<&Condition> {
+    let mut gates = status.candidates.iter().map(CandidateStatus::known_gate);
+    if gates.any(|gate| gate == Some(Gate::TagMoved)) {
+        return None;
+    }
+    find(&status.conditions, Note::TagMoved.as_str())
 }
 
 /// Whether a target is stalled because the proxy has refused the operator's password.

@@ -12,12 +12,14 @@ use belay_api::{
 };
 
 use super::{
-    DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
+    AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW,
+    Placeholders, ShownStep, Suggestion,
     own_chart::{CORRECT_PROXY_PASSWORD, RESTORE_ROLES},
     remedy,
 };
 use crate::{
-    history::{excuse, is_proven, reason, tag},
+    annotations::is_kubectl,
+    history::{activations, changed_by, excuse, is_proven, reason, tag, was_piped_since},
     notes::{has_note, lacks_permission, proxy_refuses_password},
 };
 
@@ -76,6 +78,12 @@ impl Adviser<'_> {
     /// The steps for the target's stall. Those of its reason are for the usual cause, so they give
     /// way if the status shows another one.
     pub fn steps_for_stall(&self) -> Vec<Suggestion> {
+        if self.stall() == Some(StalledReason::TugOfWar)
+            && let Some(steps) = self.steps_after_kubectl()
+        {
+            return steps;
+        }
+
         let step = match self.stall() {
             _ if lacks_permission(self.status) => RESTORE_ROLES,
             Some(StalledReason::ApplyRefused) if self.planned_step().is_some() => NextStep::Why,
@@ -88,6 +96,22 @@ impl Adviser<'_> {
             None => return Vec::new(),
         };
         vec![step.into()]
+    }
+
+    /// The steps for an image that kubectl has put back, or `None` if another tool was the last to
+    /// change it. The usual steps are about Helm, which such a user may not have.
+    pub fn steps_after_kubectl(&self) -> Option<Vec<Suggestion>> {
+        let changes = self.releases.iter().flat_map(|release| {
+            activations(release).iter().filter_map(|run| Some((run, changed_by(release, run)?)))
+        });
+        let (replaced, manager) = changes.max_by_key(|(run, _)| &run.end_time)?;
+        if !is_kubectl(&manager) {
+            return None;
+        }
+
+        let is_piped = was_piped_since(self.releases, replaced);
+        let advice = if is_piped { AFTER_RACE_IN_PIPE } else { AFTER_KUBECTL_APPLY };
+        Some(vec![NextStep::Advice(advice).into(), NextStep::Owners.into()])
     }
 
     fn stall(&self) -> Option<StalledReason> {

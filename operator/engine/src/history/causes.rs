@@ -14,7 +14,7 @@ use belay_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{History, condition, tag, verdict};
+use super::{History, condition, last_activation, tag, verdict};
 use crate::{
     annotations::is_helm,
     legacy::{self, Initiator},
@@ -178,4 +178,14 @@ pub(crate) fn is_begun_by_helm(release: &Release, run: &Activation) -> bool {
 pub fn changed_by(release: &Release, run: &Activation) -> Option<String> {
     let has_ended = run.end_time.is_some();
     if has_ended { Cause::from_run(release, run).changed_by } else { None }
+}
+
+/// Whether kubectl has replaced a run with an image that `belay` had read in a pipe.
+pub fn was_piped_since(releases: &[&Release], replaced: &Activation) -> bool {
+    releases.iter().any(|other| {
+        last_activation(other).is_some_and(|run| {
+            Some(&run.start_time) >= replaced.end_time.as_ref()
+                && Cause::from_run(other, run).is_piped
+        })
+    })
 }

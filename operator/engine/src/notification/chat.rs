@@ -71,7 +71,10 @@ impl Chat {
                 self.group_news.remove(&event.subject());
             } else if matches!(
                 event.kind,
-                EventKind::Succeeded | EventKind::Offered | EventKind::Withdrawn
+                EventKind::Succeeded
+                    | EventKind::Offered
+                    | EventKind::Withdrawn
+                    | EventKind::TagMoved
             ) {
                 self.hear_about_version(event, &mut turns);
             } else {

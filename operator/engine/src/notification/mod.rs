@@ -92,6 +92,8 @@ pub enum EventKind {
     Blocked,
     #[serde(rename = "release.withdrawn")]
     Withdrawn,
+    #[serde(rename = "release.moved")]
+    TagMoved,
     #[serde(rename = "release.restored")]
     Restored,
     #[serde(rename = "rollback.succeeded")]

@@ -1,6 +1,7 @@
 //! Which `kubectl apply` is an accident after Keel, or in a pipe through `belay`.
 
 use belay_api::annotations::AnnotationKey;
+use belay_engine::advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE};
 use rstest::rstest;
 
 use crate::case::{Case, HOUR, held_by, image};
@@ -132,4 +133,14 @@ fn only_an_apply_without_belay_is_told_to_use_the_pipe(#[case] step: &str, #[cas
     let message = case.message("Progressing");
     assert!(message.contains("kubectl release rollback"), "{message}");
     assert_eq!(message.contains("pipe the file"), is_told, "{message}");
+}
+
+#[rstest]
+#[case::without_belay("apply 1.0.0", AFTER_KUBECTL_APPLY)]
+#[case::a_race("pipe 1.1.0", AFTER_RACE_IN_PIPE)]
+fn the_advice_after_an_apply_is_not_about_helm(#[case] step: &str, #[case] advice: &str) {
+    let mut case = after_keel(CLIENT_SIDE, &[step; 4].join(", "));
+    assert_eq!(case.stalled().as_deref(), Some("TugOfWar"));
+
+    assert_eq!(crate::forward::steps_for_stall(&mut case)[0], advice);
 }

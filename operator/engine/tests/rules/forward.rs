@@ -325,9 +325,11 @@ fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
 /// The advice for the stall, apart from a command that the plan has worked out.
 pub(crate) fn steps_for_stall(case: &mut Case) -> Vec<String> {
     let placeholders = Placeholders { target: "web", ..Placeholders::default() };
+    let stored = case.releases().clone();
+    let releases: Vec<_> = stored.iter().map(AsRef::as_ref).collect();
     let adviser = Adviser {
         status: case.status(),
-        releases: &[],
+        releases: &releases,
         placeholders,
         serves_nothing: false,
         has_window: false,

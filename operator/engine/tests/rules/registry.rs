@@ -290,3 +290,22 @@ fn a_running_tag_that_moves_is_noted_until_it_moves_back() {
         assert_eq!(case.message("TagMoved").contains(&digest('b')), is_noted);
     }
 }
+
+#[test]
+fn the_chat_hears_once_that_the_running_tag_has_moved() {
+    let mut case = Case::new();
+    case.settings = belay_engine::settings::Settings::default();
+    let mut events = Vec::new();
+    for served in [Some('a'), Some('b'), None, Some('b'), Some('c')] {
+        case.registry.clear();
+        if let Some(letter) = served {
+            case.serve("1.0.0", letter);
+        }
+        events.extend(crate::news::news(&mut case, HOUR));
+    }
+
+    assert_eq!(crate::news::brief(&events), ["TagMoved v1.0.0 -"]);
+    let cause = events[0].cause.as_deref().unwrap();
+    assert!(cause.starts_with("new pods may run") && cause.contains(&digest('b')), "{cause}");
+    assert!(events[0].advice.as_deref().unwrap().starts_with("publish a new release"));
+}

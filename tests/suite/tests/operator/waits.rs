@@ -125,3 +125,24 @@ async fn both_waits_outlast_a_policy_that_refuses_an_unsigned_image() -> Result<
     )?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn the_last_advice_for_a_refused_image_rejects_it() -> Result<()> {
+    let bed = Bed::new("foreign").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let rule = "!object.spec.template.spec.containers[0].image.contains(':1.1.0')";
+    let spec = json!({ "validations": [{ "expression": rule, "message": "unsigned" }] });
+    let policy = Policy::create(&bed, spec, &bed.image("1.1.0")).await?;
+    bed.release("v1.1.0").await?;
+    stalled(&bed, "web", StalledReason::ApplyRefused).await?;
+
+    let (_, shown) = run_plugin(&bed, "why web").await;
+    let command = format!("kubectl release reject web -n {} v1.1.0", bed.namespace);
+    ensure!(shown.trim_end().ends_with(&command), "{shown}");
+    ends(&bed, "reject web v1.1.0", Exit::Done, "will not take v1.1.0").await?;
+    crate::support::wait_until_unstalled(&bed, "web").await?;
+
+    crate::support::roll(&bed, "v1.2.0").await?;
+    policy.remove().await?;
+    operator.stop().await
+}

@@ -36,6 +36,7 @@ impl<'a> NotifiedTarget<'a> {
             | EventKind::Stalled
             | EventKind::Offered => NextStep::Why,
             EventKind::Withdrawn
+            | EventKind::TagMoved
             | EventKind::Held
             | EventKind::Unheld
             | EventKind::Resumed

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, clip_cause, has_reason, rollback::stated_reason};
 use crate::{
-    advice::{AFTER_KUBECTL_APPLY, Explanation, Placeholders, failure},
+    advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, Explanation, Placeholders, failure},
     annotations::{annotation, is_helm, is_kubectl},
     approval::pinned_images,
     history::{
@@ -229,6 +229,8 @@ impl NotifiedTarget<'_> {
         let from_version = None;
         let advice = if is_helm(&manager) {
             "if you meant to go back, use `kubectl release rollback` instead of Helm"
+        } else if history::was_piped_since(self.releases, replaced) {
+            AFTER_RACE_IN_PIPE
         } else {
             AFTER_KUBECTL_APPLY
         };

@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, clip_cause, has_reason};
 use crate::{
-    advice::{Suggestion, explain},
+    advice::{Explanation, Suggestion, explain},
     history::open_activation,
-    notes::{has_note, policy_waits},
+    notes::{has_note, policy_waits, running_tag_moved},
     notification::{Event, EventKind},
     plan::StatusMessages,
 };
@@ -31,6 +31,7 @@ impl NotifiedTarget<'_> {
             self.outage_event(before, after),
             self.stall_event(old_conditions, after, messages),
             self.withdrawal_event(old_conditions, after, messages),
+            self.moved_tag_event(before, after),
             self.crash_event(old_conditions, after),
             before.and_then(|before| self.hold_event(before, after)),
             self.observed_update_event(before, after),
@@ -120,6 +121,27 @@ impl NotifiedTarget<'_> {
             message.command.clone().map(Suggestion::Kubectl)
         };
         Some(self.advise(event, after, Vec::from_iter(step)))
+    }
+
+    /// Announces that somebody has pushed another image to the running tag.
+    fn moved_tag_event(
+        &self,
+        before: Option<&TargetStatus>,
+        after: &TargetStatus,
+    ) -> Option<Event> {
+        if before.and_then(running_tag_moved).is_some() {
+            return None;
+        }
+
+        let note = running_tag_moved(after)?;
+        let running = self.active_version().or(running_tag(after));
+        let event = self.event_about_running(EventKind::TagMoved, running, note);
+        let cause =
+            format!("new pods may run an image that Belay has not judged: {}", note.message);
+        let event = Event { cause: clip_cause(&cause), ..event };
+
+        let steps = Explanation::from_reason(Note::TagMoved).suggestions(&self.placeholders());
+        Some(self.advise(event, after, steps))
     }
 
     /// Announces a crash loop during a rollout, whose verdict may be a whole deadline away.

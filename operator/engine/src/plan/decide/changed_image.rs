@@ -16,7 +16,7 @@ use super::{
     meaning::{ForeignChange, Meaning, Method},
 };
 use crate::{
-    advice::AFTER_KUBECTL_APPLY,
+    advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE},
     annotations::{is_helm, is_kubectl},
     history::{has_failed, is_known_to_fail, tag},
     message::Message,
@@ -216,8 +216,7 @@ fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
 fn describe_revert(target: &Target<'_>, change: &ForeignChange<'_>) -> String {
     let manager = change.manager;
     let advice = if change.method == Method::Pipe {
-        "`belay` had read that image before it changed; to go back on purpose, use \
-         `kubectl release rollback`"
+        AFTER_RACE_IN_PIPE
     } else if is_kubectl(manager) {
         AFTER_KUBECTL_APPLY
     } else {

@@ -1,12 +1,10 @@
 //! Notices when the running tag no longer points to the digest that it had at its rollout.
 
-use belay_api::{
-    annotations::ImageCheck,
-    target::{CandidateStatus, Gate, Note},
-};
+use belay_api::{annotations::ImageCheck, target::Note};
 
 use crate::{
     history::{images, is_healthy},
+    notes::running_tag_moved,
     observed::{Fact, ImageAnswer},
     plan::{findings::Findings, source::registry, target_view::Target},
 };
@@ -41,8 +39,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
 /// since, or if a candidate's tag has moved.
 fn stored_note<'a>(target: &Target<'a>) -> Option<&'a str> {
     let stored = target.stored_status?;
-    let note = target.stored_conditions.note(Note::TagMoved)?;
+    let note = running_tag_moved(stored)?;
     let is_same_image = stored.current.as_ref()?.image.as_deref() == Some(target.live_image());
-    let mut gates = stored.candidates.iter().map(CandidateStatus::known_gate);
-    (is_same_image && gates.all(|gate| gate != Some(Gate::TagMoved))).then_some(note.message)
+    is_same_image.then_some(note.message.as_str())
 }

@@ -6,7 +6,7 @@ use belay_api::{
     annotations::{AnnotationKey, OnFailure},
     gates::WaitReason,
     shell::quote,
-    target::StalledReason,
+    target::{ProgressingReason, StalledReason},
 };
 use belay_engine::{
     advice::{
@@ -25,6 +25,9 @@ use crate::{
     facts::{
         helm::review,
         history::previous_release,
+        obstacle::selected_candidate,
+        plan::running_version,
+        policy_refusal::is_refused_by_policy,
         setup::{SetupProblem, create_namespaces_first, operator_of},
     },
     read::lease::list_operator_pods,
@@ -101,6 +104,7 @@ pub(super) fn find(
     if let Some(retry) = retry_of_doubtful_block(evidence, &steps.next) {
         steps.retry = Some(retry);
     }
+    steps.next.extend(evidence.placeholders.show_all(steps_to_reject_refused(evidence)));
     if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
         && skips_a_hook(evidence)
     {
@@ -108,6 +112,29 @@ pub(super) fn find(
         steps.next.splice(approval..approval, evidence.placeholders.show_all([warning]));
     }
     steps
+}
+
+/// An admission policy may have refused an image because it is not the team's own. `reject` works
+/// only for a candidate that no member runs, and only if each member has a Release.
+fn steps_to_reject_refused(evidence: &Evidence<'_>) -> Vec<Suggestion> {
+    let status = evidence.status;
+    let Some(candidate) = selected_candidate(status) else { return Vec::new() };
+    let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
+    let is_refused = is_refused_by_policy(status)
+        && wanted.is_some_and(|wanted| history::is_same_tag(wanted, &candidate.tag));
+
+    let members = evidence.snapshot.require_members().unwrap_or_default();
+    let can_reject = !members.is_empty()
+        && members.iter().all(|member| {
+            !history::is_same_tag(running_version(member), &candidate.tag)
+                && member.releases.values().next().is_some()
+        });
+    if !is_refused || !can_reject {
+        return Vec::new();
+    }
+
+    let condition = format!("if the image of {} is not yours:", candidate.tag);
+    vec![Suggestion::Warning(condition), Suggestion::for_version(NextStep::Reject, &candidate.tag)]
 }
 
 fn step_to_list_namespace(evidence: &Evidence<'_>) -> Option<Suggestion> {
@@ -236,6 +263,12 @@ fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
 }
 
 fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<Suggestion> {
+    if cause.reason.parse().ok() == Some(ProgressingReason::ImageReverted)
+        && let Some(steps) = adviser.steps_after_kubectl()
+    {
+        return steps;
+    }
+
     match &cause.origin {
         CauseOrigin::Rollback => {
             let active = evidence.snapshot.active_release();
