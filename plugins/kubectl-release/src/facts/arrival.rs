@@ -30,9 +30,9 @@ use super::{
     obstacle::{TroubledPod, newest_pods, note_message},
     plan::followed_containers,
     pods::pod_facts,
+    snapshot::{ListedTarget, Snapshot},
     summary::TargetSummary,
 };
-use crate::read::{Snapshot, fleet::ListedTarget};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Arrival {

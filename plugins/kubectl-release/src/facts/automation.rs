@@ -12,8 +12,8 @@ use belay_engine::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
-use super::{history::is_active, summary::find_true};
-use crate::{print::Icon, read::Snapshot};
+use super::{history::is_active, snapshot::Snapshot, summary::find_true};
+use crate::print::Icon;
 
 /// One labelled line about a target.
 #[derive(Debug, Clone)]

@@ -30,8 +30,9 @@ use super::{
     pause,
     plan::followed_containers,
     serving::serving_instead,
+    snapshot::Snapshot,
 };
-use crate::{print::Icon, read::Snapshot};
+use crate::print::Icon;
 
 pub const NO_POD_IS_READY: &str = "No pod is ready.";
 const NO_PROBLEM: &str = "no known problem";

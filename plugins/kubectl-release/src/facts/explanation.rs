@@ -12,9 +12,9 @@ use super::{
     obstacle::selected_candidate,
     pipeline,
     plan::{Destination, RollbackPreviewError, RollbackRequest, plan_rollback},
+    snapshot::Snapshot,
     summary::TargetSummary,
 };
-use crate::read::Snapshot;
 
 const ADVICE_WITHOUT_DRIVER: NextStep = NextStep::Advice(
     "roll back in your pipeline, or with `kubectl release rollback` and its --driver",

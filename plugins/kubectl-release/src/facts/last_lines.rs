@@ -10,8 +10,8 @@ use belay_engine::{
 };
 use jiff::Timestamp;
 
-use super::{age, setup::operator_of};
-use crate::{print::clean, read::Snapshot};
+use super::{age, setup::operator_of, snapshot::Snapshot};
+use crate::print::clean;
 
 /// What a tab in a log becomes. Stack traces are often indented with tabs.
 const TAB: &str = "    ";

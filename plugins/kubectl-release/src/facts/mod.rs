@@ -26,6 +26,7 @@ pub mod policy_refusal;
 pub mod serving;
 pub mod setup;
 pub mod short_tag;
+pub mod snapshot;
 pub mod summary;
 pub mod timeline;
 pub mod values;

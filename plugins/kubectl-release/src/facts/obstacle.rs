@@ -26,9 +26,10 @@ use kube::ResourceExt as _;
 
 use super::{
     pods::{PodLine, followed_names, pod_facts, put_followed_first},
+    snapshot::Snapshot,
     summary::TargetSummary,
 };
-use crate::read::{Snapshot, slim::ReplicaSet};
+use crate::facts::snapshot::slim::ReplicaSet;
 
 /// Returns the best candidate that the target's settings do not rule out.
 pub fn selected_candidate(status: &TargetStatus) -> Option<&CandidateStatus> {

@@ -7,8 +7,7 @@ use belay_api::{
 use belay_engine::history::{name, tag};
 use jiff::Timestamp;
 
-use super::{age, summary::find_true};
-use crate::read::Snapshot;
+use super::{age, snapshot::Snapshot, summary::find_true};
 
 const NOTES: [Note; 3] = [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue];
 

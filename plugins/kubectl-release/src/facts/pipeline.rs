@@ -19,8 +19,9 @@ use super::{
     automation::{self, Row, release_marked_active},
     history::describe_requester,
     plan::{RollbackPreview, RollbackPreviewError, RollbackRequest, choose_route},
+    snapshot::Snapshot,
 };
-use crate::{print::Icon, read::Snapshot};
+use crate::print::Icon;
 
 /// Returns the rows that describe the target's state.
 pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {

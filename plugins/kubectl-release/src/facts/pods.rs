@@ -8,7 +8,8 @@ use belay_engine::{
 };
 use jiff::Timestamp;
 
-use crate::{print::Icon, read::Snapshot};
+use super::snapshot::Snapshot;
+use crate::print::Icon;
 
 /// A one-line summary of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]

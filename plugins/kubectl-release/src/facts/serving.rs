@@ -9,8 +9,8 @@ use belay_engine::slim::Pod;
 use super::{
     live::describe_version,
     pods::{PodLine, pod_facts},
+    snapshot::Snapshot,
 };
-use crate::read::Snapshot;
 
 /// Groups a target's pods by the version of the first container that Belay follows. Returns `None`
 /// if they are unknown.

@@ -5,7 +5,7 @@ use std::{cmp::Ordering, fmt};
 use belay_engine::image::ImageRef;
 use kube::ResourceExt as _;
 
-use crate::read::slim::Deployment;
+use crate::facts::snapshot::slim::Deployment;
 
 /// The version label that the chart sets.
 const VERSION_LABEL: &str = "app.kubernetes.io/version";

@@ -8,13 +8,11 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, ObjectList, TypeMeta},
     core::NamespaceResourceScope,
 };
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use super::fact::{Fact, NOT_SERVED};
 use crate::{
     Cluster,
     error::{Error, ErrorClass},
+    facts::snapshot::{Fact, NOT_SERVED, not_installed},
 };
 
 /// How many objects one request of a paged list asks for.
@@ -215,9 +213,14 @@ fn not_served_error(kind: &ApiResource) -> Error {
     Error::not_found(message).with_reason(NOT_SERVED)
 }
 
-/// Deserializes an object into this version's type.
-pub fn deserialize_object<T: DeserializeOwned>(raw: &Value) -> Result<T, Error> {
-    T::deserialize(raw).map_err(|error| Error::other(format!("read the object: {error}")))
+impl Cluster {
+    /// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
+    pub fn explain_not_installed(&self, error: Error) -> Error {
+        match error.reason.as_deref() {
+            Some(NOT_SERVED) => not_installed(&error.message, &self.flags),
+            _ => error,
+        }
+    }
 }
 
 /// Fills in `apiVersion` and `kind`, which the items of a list lack.

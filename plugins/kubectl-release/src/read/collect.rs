@@ -5,30 +5,20 @@ use std::{cmp::Reverse, fmt::Debug};
 use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
 use belay_engine::slim::Pod;
 use futures::{future::join_all, join};
-use k8s_openapi::{
-    NamespaceResourceScope, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::LabelSelector,
-};
+use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
 use kube::{
     Resource, ResourceExt as _,
     api::{DynamicObject, ListParams},
-    core::Selector,
 };
 use serde::de::DeserializeOwned;
 
-use super::{
-    api::{api_resource, deserialize_object},
-    fact::{Fact, UnknownReason},
-    group::SharedFleet,
-    object::Object,
-    slim::ReplicaSet,
-    snapshot::{Snapshot, SnapshotParts},
-};
+use super::{SnapshotParts, api::api_resource, group::SharedFleet};
 use crate::{
     Cluster,
     error::ErrorClass,
     facts::{
         helm::{RELEASE_NAME, RELEASE_NAMESPACE},
-        live::REVISION_ANNOTATION,
+        snapshot::{Fact, Object, Snapshot, UnknownReason, selector_of, slim::revision},
     },
 };
 
@@ -298,28 +288,4 @@ fn newest_first<K: Resource>(mut objects: Vec<Object<K>>) -> Vec<Object<K>> {
         (Reverse(object.value.creation_timestamp()), object.value.name_any())
     });
     objects
-}
-
-/// Returns the revision that the Deployment controller gave a ReplicaSet.
-pub fn revision(replica_set: &ReplicaSet) -> Option<u64> {
-    replica_set.annotations().get(REVISION_ANNOTATION)?.parse().ok()
-}
-
-/// Returns a workload's pod selector. It fails if the selector is missing or matches every pod.
-pub fn selector_of(workload: &DynamicObject) -> Result<Selector, UnknownReason> {
-    let Some(json) = workload.data.pointer("/spec/selector") else {
-        return Err(bad_selector("it has none"));
-    };
-    let labels: LabelSelector =
-        deserialize_object(json).map_err(|error| bad_selector(&error.message))?;
-    let selector = Selector::try_from(labels).map_err(|error| bad_selector(&error.to_string()))?;
-
-    if selector.selects_all() {
-        return Err(bad_selector("it is empty"));
-    }
-    Ok(selector)
-}
-
-fn bad_selector(why: &str) -> UnknownReason {
-    UnknownReason::Failed(format!("read the workload's selector: {why}"))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, target::TargetStatus};
+use belay_api::{AnnotationPrefix, Release, ReleaseTarget};
 use belay_engine::{plan::pipeline_label, workload::WorkloadKind};
 use futures::{
     StreamExt as _,
@@ -13,21 +13,18 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::DynamicObject};
 
 use super::{
+    SnapshotParts,
     api::{api_resource, is_bad_request, selecting, workload_resource},
-    fact::{Fact, UnknownReason},
-    lease::Operators,
-    namespaced_name::NamespacedName,
-    object::Object,
-    snapshot::SnapshotParts,
 };
 use crate::{
     Cluster,
     error::Error,
     facts::{
-        helm::{DeclaredImage, HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
+        helm::{DeclaredImage, HelmRelease},
         history::is_active,
         live::LiveWorkload,
         serving::serving_versions,
+        snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Object, UnknownReason, prefix_of},
         summary::TargetSummary,
     },
 };
@@ -41,65 +38,6 @@ const CONCURRENT_RELEASES: usize = 8;
 
 /// For how many targets a list reads the pods. A release of a whole fleet must not slow it down.
 const MAX_POD_READS: usize = 20;
-
-/// A target in a list.
-#[derive(Debug, Clone)]
-pub struct ListedTarget {
-    pub target: Object<ReleaseTarget>,
-    /// The workload, or `None` if it does not exist.
-    pub live: Fact<Option<LiveWorkload>>,
-    /// The image in the workload's chart. It is set at [`Depth::Chart`], if Helm installed it.
-    pub declared_image: Option<DeclaredImage>,
-    /// The versions that have a ready pod, if [`Cluster::read_serving`] has read them.
-    pub serving: Option<Vec<String>>,
-}
-
-impl ListedTarget {
-    pub fn status(&self) -> Option<&TargetStatus> {
-        self.target.value.status.as_ref()
-    }
-
-    /// The workload, if it was read and exists.
-    pub fn live(&self) -> Option<&LiveWorkload> {
-        self.live.value()?.as_ref()
-    }
-
-    fn workload_name(&self) -> Option<NamespacedName> {
-        let name = self.status()?.workload.as_ref()?.name.clone();
-        Some(NamespacedName { namespace: self.target.value.namespace().unwrap_or_default(), name })
-    }
-
-    fn helm_release_name(&self) -> Option<NamespacedName> {
-        let annotations = &self.live()?.annotations;
-        let name = annotations.get(RELEASE_NAME)?.clone();
-        let namespace = match annotations.get(RELEASE_NAMESPACE) {
-            Some(namespace) => namespace.clone(),
-            None => self.target.value.namespace().unwrap_or_default(),
-        };
-        Some(NamespacedName { namespace, name })
-    }
-}
-
-/// The targets of a namespace or of the cluster.
-#[derive(Debug, Clone, Default)]
-pub struct Fleet {
-    /// The targets, sorted by namespace and name.
-    pub targets: Vec<ListedTarget>,
-    /// An error for each listed object that this version cannot parse.
-    pub parse_errors: BTreeMap<NamespacedName, String>,
-    /// The targets' operators. It is empty until [`Cluster::check_operators`] has run.
-    pub operators: Operators,
-}
-
-impl Fleet {
-    /// Summarizes a target. Its state is `Unknown` while no operator updates its status.
-    pub fn summary(&self, listed: &ListedTarget) -> TargetSummary {
-        match self.operators.outage(listed.status()) {
-            Some(outage) => TargetSummary::unknown(&outage.description),
-            None => TargetSummary::from_status(listed.status()),
-        }
-    }
-}
 
 /// How much of each target to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -362,15 +300,6 @@ impl Cluster {
             objects.into_iter().map(|object| (NamespacedName::from_object(&object), object));
         Ok(keyed.filter(|(key, _)| wanted.contains(key)).collect())
     }
-}
-
-/// Returns a target's annotation prefix: from the flag, then from its status, then the default.
-pub fn prefix_of(target: &ReleaseTarget, flag: Option<&AnnotationPrefix>) -> AnnotationPrefix {
-    if let Some(prefix) = flag {
-        return prefix.clone();
-    }
-    let recorded = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
-    recorded.and_then(|prefix| prefix.parse().ok()).unwrap_or_default()
 }
 
 /// Identifies a workload within its namespace.

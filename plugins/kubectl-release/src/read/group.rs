@@ -5,22 +5,14 @@ use futures::FutureExt as _;
 use kube::{ResourceExt as _, api::DynamicObject};
 use tokio::sync::OnceCell;
 
-use super::{
-    fact::Fact,
-    fleet::{Depth, Fleet, ListedTarget},
+use super::fleet::Depth;
+use crate::{
+    Cluster,
+    facts::snapshot::{Fact, Fleet, Group},
 };
-use crate::Cluster;
 
 /// The targets of a namespace with their workloads, once a group has needed them.
 pub type SharedFleet = OnceCell<Fact<Fleet>>;
-
-/// The targets of a namespace whose workloads have the same `group`.
-#[derive(Debug, Clone)]
-pub struct Group {
-    pub name: String,
-    /// The members, sorted by name.
-    pub members: Fact<Vec<ListedTarget>>,
-}
 
 impl Cluster {
     /// Reads the members of the workload's group. Returns `None` if it is in no group.
@@ -51,26 +43,5 @@ impl Cluster {
             None => Fact::Known(members.cloned().collect()),
         };
         Some(Group { name, members })
-    }
-}
-
-impl Group {
-    /// Names the members other than `target`, for a sentence. Returns `None` if there are none.
-    pub fn describe_others(&self, target: &str) -> Option<String> {
-        let group = &self.name;
-        let members = match self.members.as_result() {
-            Ok(members) => members,
-            Err(why) => {
-                let why = why.describe();
-                return Some(format!("the rest of the group {group} (unknown: {why})"));
-            }
-        };
-
-        let names = members.iter().map(|member| member.target.value.name_any());
-        let others: Vec<_> = names.filter(|name| name != target).collect();
-        if others.is_empty() {
-            return None;
-        }
-        Some(format!("{} (group {group})", others.join(", ")))
     }
 }

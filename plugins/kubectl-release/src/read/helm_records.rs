@@ -13,8 +13,8 @@ use kube::{
 };
 use serde::Deserialize as _;
 
-use super::{NamespacedName, api::api_resource};
-use crate::{Cluster, Error};
+use super::api::api_resource;
+use crate::{Cluster, Error, facts::snapshot::NamespacedName};
 
 impl Cluster {
     /// Lists the Helm releases in one namespace, or in all.

@@ -25,21 +25,13 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 
-use super::fact::UnknownReason;
-use crate::Cluster;
+use crate::{
+    Cluster,
+    facts::{doctor::InstalledObject, snapshot::UnknownReason},
+};
 
 /// How many objects are read concurrently.
 const CONCURRENCY: usize = 8;
-
-/// An object of a release that exists in the cluster.
-#[derive(Debug)]
-pub struct InstalledObject {
-    pub live: DynamicObject,
-    /// The fields that Helm would change, or why that is unknown.
-    pub drift: Result<Vec<Drift>, UnknownReason>,
-    /// Its autoscaler. It is looked up only for a workload whose `replicas` Helm would change.
-    pub autoscaler: Option<AutoscalerSearch>,
-}
 
 /// The autoscalers of one kind in a namespace.
 type AutoscalerList = Result<Vec<Value>, FetchError>;

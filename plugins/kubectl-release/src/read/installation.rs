@@ -7,14 +7,14 @@ use belay_render_rules::record::Record;
 use futures::{StreamExt as _, stream};
 
 use super::{
-    NamespacedName,
+    SnapshotParts,
     fleet::{WorkloadName, workload_of},
-    snapshot::SnapshotParts,
 };
 use crate::{
     Cluster, Error,
     facts::{
         helm::record,
+        snapshot::NamespacedName,
         values::{Installation, chart},
     },
 };

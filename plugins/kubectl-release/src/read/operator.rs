@@ -4,8 +4,10 @@ use belay_api::annotations::AnnotationKey;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, ResourceExt as _, api::ListParams};
 
-use super::{fact::Fact, lease, slim::Deployment};
-use crate::{Cluster, Error, ErrorClass};
+use crate::{
+    Cluster, Error, ErrorClass,
+    facts::snapshot::{Fact, lease_annotation, slim::Deployment},
+};
 
 const OPERATOR_SELECTOR: &str = "app.kubernetes.io/name=belay";
 
@@ -44,6 +46,6 @@ impl Cluster {
         let name = operator.name_any();
         let lease = self.request("get the operator's Lease", leases.get(&name)).await.ok()?;
 
-        lease::annotation(&lease, AnnotationKey::Build).map(str::to_owned)
+        lease_annotation(&lease, AnnotationKey::Build).map(str::to_owned)
     }
 }

@@ -8,12 +8,12 @@ use belay_connect::file;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt as _, api::ListParams};
 
-use super::slim::Deployment;
 use crate::{
     Cluster,
     facts::{
         outdated::RegistryNeeds,
         setup::{OperatorDeployment, RoleBinding},
+        snapshot::slim::Deployment,
     },
 };
 

@@ -3,12 +3,11 @@
 use kube::{Resource, ResourceExt as _, api::ListParams};
 use serde::de::DeserializeOwned;
 
-use super::{
-    api::{api_resource, is_bad_request},
-    fact::Fact,
-    object::Object,
+use super::api::{api_resource, is_bad_request};
+use crate::{
+    Cluster,
+    facts::snapshot::{Fact, Object},
 };
-use crate::Cluster;
 
 /// The objects of one kind that belong to a target.
 pub(super) struct Records<K> {

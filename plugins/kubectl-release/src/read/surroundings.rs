@@ -19,16 +19,14 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::{
-    api::{api_resource, workload_resource},
-    snapshot::{MigrationJob, Snapshot},
-};
+use super::api::{api_resource, workload_resource};
 use crate::{
     Cluster,
     facts::{
         autoscaler::AtMaximum,
         left_behind::{self, LeftBehind, Neighbour, histories_for, past_images, versions_differ},
         obstacle::is_stopped_by_migration,
+        snapshot::{MigrationJob, Snapshot},
     },
 };
 

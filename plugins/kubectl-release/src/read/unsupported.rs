@@ -14,15 +14,15 @@ use kube::{
     api::{ApiResource, GroupVersionKind, ListParams},
 };
 
-use super::{
-    api::{api_resource, resource_name, selecting, workload_resource},
-    fact::Fact,
-    snapshot::Snapshot,
-};
+use super::api::{api_resource, resource_name, selecting, workload_resource};
 use crate::{
     Cluster,
     error::{Error, ErrorClass},
-    facts::{live::pod_metadata, setup::misplaced_annotations},
+    facts::{
+        live::pod_metadata,
+        setup::misplaced_annotations,
+        snapshot::{Fact, Snapshot},
+    },
 };
 
 /// A workload that is not followed although it has the annotation `repo`.

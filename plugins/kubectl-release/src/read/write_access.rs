@@ -6,10 +6,13 @@
 use k8s_openapi::api::{core::v1::Namespace, rbac::v1::RoleBinding};
 use kube::{ResourceExt as _, api::ListParams};
 
-use super::{api::api_resource, snapshot::Snapshot};
+use super::api::api_resource;
 use crate::{
     Cluster, Error,
-    facts::setup::{OperatorDeployment, operator_of},
+    facts::{
+        setup::{OperatorDeployment, operator_of},
+        snapshot::Snapshot,
+    },
 };
 
 impl Cluster {

@@ -19,10 +19,11 @@ use crate::{
         helm::{Forecast, HelmRelease},
         live::LiveContainer,
         plan::followed_containers,
+        snapshot::Object,
         summary::TargetSummary,
     },
     print::Line,
-    read::{Object, SnapshotParts, api::api_resource},
+    read::{SnapshotParts, api::api_resource},
 };
 
 const REFUSAL: &str = "refusing to adopt without confirmation; pass --yes";

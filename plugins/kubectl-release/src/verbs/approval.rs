@@ -12,7 +12,7 @@ use super::{
     change::patch_params,
     target::{Target, candidates},
 };
-use crate::{Error, cli::change::DryRun, read::Snapshot};
+use crate::{Error, cli::change::DryRun, facts::snapshot::Snapshot};
 
 /// How often a patch is tried. Somebody else may write a Release between its read and its patch.
 const MAX_ATTEMPTS: usize = 5;

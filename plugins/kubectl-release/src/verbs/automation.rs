@@ -5,9 +5,8 @@ use belay_api::NextStep;
 use super::display::VALUE_COLUMN;
 use crate::{
     Error, Session,
-    facts::{automation::Row, explanation::collect_placeholders},
+    facts::{automation::Row, explanation::collect_placeholders, snapshot::Snapshot},
     print::Line,
-    read::Snapshot,
 };
 
 /// Returns the rows' suggested commands, except `status` and `why`, which would only repeat them.

@@ -12,8 +12,8 @@ use serde_json::json;
 use crate::{
     Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
+    facts::snapshot::Outage,
     print::{Line, Paint, object},
-    read::lease::Outage,
 };
 
 /// How long to wait for the operator to act.

@@ -8,9 +8,8 @@ use jiff::Timestamp;
 use crate::{
     Error, Session,
     cli::global::GlobalArgs,
-    facts::age,
+    facts::{age, snapshot::Operators},
     print::{Line, Paint, Style, width},
-    read::lease::Operators,
 };
 
 /// The column of the value after a label.

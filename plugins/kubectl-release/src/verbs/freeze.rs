@@ -21,10 +21,8 @@ use super::{
 use crate::{
     Cluster, Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
-    read::{
-        api::api_resource,
-        fleet::{Depth, Fleet, ListedTarget, prefix_of},
-    },
+    facts::snapshot::{Fleet, ListedTarget, prefix_of},
+    read::{api::api_resource, fleet::Depth},
 };
 
 /// The value of `hold` on a frozen namespace.

@@ -9,8 +9,11 @@ use belay_engine::version::{Version, suffix::is_commit};
 use crate::{
     Error, Session,
     cli::duration,
-    facts::plan::names_release,
-    read::{Fact, Snapshot, SnapshotParts},
+    facts::{
+        plan::names_release,
+        snapshot::{Fact, Snapshot},
+    },
+    read::SnapshotParts,
 };
 
 /// Fails if one of several names belongs to no target, and is a version or a duration.

@@ -20,9 +20,10 @@ use crate::{
     facts::{
         explanation::{NO_DESTINATION, can_roll_back},
         plan::{Destination, running_release, running_version},
+        snapshot::Snapshot,
     },
     print::Line,
-    read::{Snapshot, SnapshotParts},
+    read::SnapshotParts,
 };
 
 #[derive(Debug, Clone, Args)]

@@ -14,10 +14,14 @@ use crate::{
     Cluster, Error, Session,
     cli::change::DryRun,
     facts::{
-        explanation::Explanation, history::find_digest, live::LiveWorkload, obstacle::why_read_only,
+        explanation::Explanation,
+        history::find_digest,
+        live::LiveWorkload,
+        obstacle::why_read_only,
+        snapshot::{Fact, Snapshot},
     },
     print::{Line, Paint},
-    read::{Fact, Snapshot, SnapshotParts},
+    read::SnapshotParts,
 };
 
 /// A target to change, with its workload.

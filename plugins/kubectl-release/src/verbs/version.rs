@@ -7,9 +7,11 @@ use serde_json::{Value, json};
 use crate::{
     Cluster, Error, Exit, Session,
     cli::output::OutputArgs,
-    facts::version::{Build, Skew, operator_version, skew},
+    facts::{
+        snapshot::{Fact, slim::Deployment},
+        version::{Build, Skew, operator_version, skew},
+    },
     print::object::{self, REPORT_VERSION},
-    read::{Fact, slim::Deployment},
 };
 
 pub const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");

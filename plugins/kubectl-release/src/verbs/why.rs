@@ -16,12 +16,13 @@ use crate::{
         helm::review,
         last_lines::LastLines,
         pipeline,
+        snapshot::Snapshot,
     },
     print::{
         Icon, Line, Paint,
         object::{self, REPORT_VERSION},
     },
-    read::{Snapshot, SnapshotParts},
+    read::SnapshotParts,
 };
 
 const OUTAGE_CAUSE: &str = "no operator runs, so nothing moves and these steps may be out of date";

@@ -14,8 +14,7 @@ use serde::Serialize;
 
 pub use self::difference::{HASH_LABEL, has_images};
 use self::revisions::{Revision, Revisions};
-use super::age;
-use crate::read::Snapshot;
+use super::{age, snapshot::Snapshot};
 
 const MAX_CHANGES: usize = 5;
 const UNKNOWN: &str = "The changes of the pod template are unknown";

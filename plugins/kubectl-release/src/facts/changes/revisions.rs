@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use serde_json::Value;
 
 use super::difference::{self, has_images};
-use crate::read::{Snapshot, collect::revision};
+use crate::facts::snapshot::{Snapshot, slim::revision};
 
 /// How much later than its ReplicaSet the run of a Release may be recorded.
 const RECORDING_DELAY: SignedDuration = SignedDuration::from_secs(5);

@@ -2,9 +2,9 @@ use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
 use super::{revisions::EARLIER_REVISIONS, *};
-use crate::{
-    facts::diagnosis::tests::at,
-    read::{Fact, Object, UnknownReason},
+use crate::facts::{
+    diagnosis::tests::at,
+    snapshot::{Fact, Object, UnknownReason},
 };
 
 const NOW: i64 = 10_000;

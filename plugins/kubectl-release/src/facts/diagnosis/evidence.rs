@@ -13,14 +13,12 @@ use belay_engine::{
 use jiff::Timestamp;
 
 use super::PodFindings;
-use crate::{
-    facts::{
-        live::LiveWorkload,
-        obstacle::{StuckRelease, UnreadyPod},
-        serving::serving_versions,
-        summary::TargetSummary,
-    },
-    read::Snapshot,
+use crate::facts::{
+    live::LiveWorkload,
+    obstacle::{StuckRelease, UnreadyPod},
+    serving::serving_versions,
+    snapshot::Snapshot,
+    summary::TargetSummary,
 };
 
 /// What a diagnosis is made from.

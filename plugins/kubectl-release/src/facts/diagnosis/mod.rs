@@ -33,9 +33,9 @@ use super::{
     history::rollback_cause,
     obstacle::{StuckRelease, UnreadyPod},
     setup::{self, SetupProblem},
+    snapshot::Snapshot,
     summary::TargetSummary,
 };
-use crate::read::Snapshot;
 
 #[derive(Debug, Clone)]
 pub struct Diagnosis {

@@ -14,13 +14,11 @@ use belay_engine::{
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use crate::{
-    facts::{
-        live::parse_workload,
-        obstacle::{TroubledPod, is_owned_by_replica_set, note_message},
-        pods::followed_names,
-    },
-    read::Snapshot,
+use crate::facts::{
+    live::parse_workload,
+    obstacle::{TroubledPod, is_owned_by_replica_set, note_message},
+    pods::followed_names,
+    snapshot::Snapshot,
 };
 
 /// The label that names the revision of a StatefulSet's pod.

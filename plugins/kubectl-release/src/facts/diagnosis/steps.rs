@@ -21,16 +21,14 @@ use super::{
     cause::{Cause, CauseOrigin},
     evidence::Evidence,
 };
-use crate::{
-    facts::{
-        helm::review,
-        history::previous_release,
-        obstacle::selected_candidate,
-        plan::running_version,
-        policy_refusal::is_refused_by_policy,
-        setup::{SetupProblem, create_namespaces_first, operator_of},
-    },
-    read::lease::list_operator_pods,
+use crate::facts::{
+    helm::review,
+    history::previous_release,
+    obstacle::selected_candidate,
+    plan::running_version,
+    policy_refusal::is_refused_by_policy,
+    setup::{SetupProblem, create_namespaces_first, operator_of},
+    snapshot::list_operator_pods,
 };
 
 /// The step that precedes an approval if the update would skip a Helm hook.

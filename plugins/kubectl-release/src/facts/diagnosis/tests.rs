@@ -16,7 +16,7 @@ use super::{
     Severity::{Broken, Busy, Unclear, Waiting},
     *,
 };
-use crate::read::{Fact, Object};
+use crate::facts::snapshot::{Fact, Object};
 
 pub(crate) const NOW: i64 = 1020;
 

@@ -10,9 +10,9 @@ use crate::{
         helm::{Forecast, UpgradeOutcome},
         live::LiveWorkload,
         setup::SetupProblem,
+        snapshot::UnknownReason,
     },
     print::Icon,
-    read::UnknownReason,
 };
 
 /// The severity of a finding.

@@ -7,9 +7,9 @@ use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::Value;
 
-use crate::{
-    facts::live::{LiveContainer, LiveWorkload},
-    read::{Fact, UnknownReason},
+use crate::facts::{
+    live::{LiveContainer, LiveWorkload},
+    snapshot::{Fact, UnknownReason},
 };
 
 /// What the admission policy does when Helm changes an image.

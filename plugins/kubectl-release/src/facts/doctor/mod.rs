@@ -16,5 +16,5 @@ pub use self::{
     guard::{Guard, Guards},
     target::check_target,
     target_inputs::TargetInputs,
-    upgrade::{ReportedWorkloads, Upgrade},
+    upgrade::{InstalledObject, ReportedWorkloads, Upgrade},
 };

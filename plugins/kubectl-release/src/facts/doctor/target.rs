@@ -19,17 +19,15 @@ use super::{
     owners::{check_overwritten, check_owners},
     target_inputs::{TargetInputs, USE_POST_RENDERER},
 };
-use crate::{
-    facts::{
-        diagnosis::{CauseOrigin, Diagnosis, Remark, Severity},
-        helm::{Forecast, HelmRelease, UpgradeOutcome, chart::used_belay, review},
-        live::{LiveContainer, LiveWorkload, pod_metadata},
-        obstacle::{Reverted, StuckRelease},
-        outdated::KeelPolicy,
-        plan::followed_containers,
-        setup::applied::{is_applied_by_kubectl, pipe_through_belay},
-    },
-    read::Fact,
+use crate::facts::{
+    diagnosis::{CauseOrigin, Diagnosis, Remark, Severity},
+    helm::{Forecast, HelmRelease, UpgradeOutcome, chart::used_belay, review},
+    live::{LiveContainer, LiveWorkload, pod_metadata},
+    obstacle::{Reverted, StuckRelease},
+    outdated::KeelPolicy,
+    plan::followed_containers,
+    setup::applied::{is_applied_by_kubectl, pipe_through_belay},
+    snapshot::Fact,
 };
 
 /// Runs all checks of one target.
@@ -356,9 +354,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{
-        facts::doctor::Guards,
-        read::{Object, Snapshot, UnknownReason},
+    use crate::facts::{
+        doctor::Guards,
+        snapshot::{Object, Snapshot, UnknownReason},
     };
 
     fn at(second: i64) -> Timestamp {

@@ -7,7 +7,7 @@ use super::{
     finding::{Finding, Level},
     guard::Guards,
 };
-use crate::read::Snapshot;
+use crate::facts::snapshot::Snapshot;
 
 /// The fix for an image that plain Helm resets.
 pub(super) const USE_POST_RENDERER: &str = "run Helm with --post-renderer belay";

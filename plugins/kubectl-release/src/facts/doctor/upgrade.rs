@@ -19,7 +19,7 @@ use belay_render_rules::{
     history::History,
     is_secret, jobs,
     owners::{KeepField, is_controller},
-    replicas,
+    replicas::{self, AutoscalerSearch},
     review::Topic,
 };
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -31,13 +31,21 @@ use super::{
     guard::Guards,
     remedy::{DriftedField, Remedy, SuggestedUpgrade},
 };
-use crate::{
-    facts::{
-        helm::{ApplyMethod, ChartImage, Record, chart, review},
-        live::{LiveContainer, LiveWorkload},
-    },
-    read::{UnknownReason, helm_release::InstalledObject},
+use crate::facts::{
+    helm::{ApplyMethod, ChartImage, Record, chart, review},
+    live::{LiveContainer, LiveWorkload},
+    snapshot::UnknownReason,
 };
+
+/// An object of a release that exists in the cluster.
+#[derive(Debug)]
+pub struct InstalledObject {
+    pub live: DynamicObject,
+    /// The fields that Helm would change, or why that is unknown.
+    pub drift: Result<Vec<Drift>, UnknownReason>,
+    /// Its autoscaler. It is looked up only for a workload whose `replicas` Helm would change.
+    pub autoscaler: Option<AutoscalerSearch>,
+}
 
 /// A simulated upgrade that applies the newest revision's manifests again, by the same method.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Secret;
 
 use super::record::{self, Record};
-use crate::{facts::live::LiveWorkload, read::Fact};
+use crate::facts::{live::LiveWorkload, snapshot::Fact};
 
 /// Helm's annotation for the release that an object belongs to.
 pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";

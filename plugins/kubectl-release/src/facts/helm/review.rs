@@ -8,7 +8,7 @@ use belay_render_rules::{
 };
 
 use super::{chart, record::Record, release::HelmRelease};
-use crate::{facts::live::LiveWorkload, read::Snapshot};
+use crate::facts::{live::LiveWorkload, snapshot::Snapshot};
 
 /// Returns the record's workloads and upgrade hooks. A workload that is in `live` gets its settings
 /// from there, because somebody may have changed them with kubectl.

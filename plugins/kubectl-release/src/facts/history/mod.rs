@@ -26,9 +26,9 @@ pub use self::{
 };
 use super::{
     obstacle::{is_stopped_by_migration, note_message},
+    snapshot::Snapshot,
     summary::TargetSummary,
 };
-use crate::read::Snapshot;
 
 /// Summarizes all Releases, most recently activated first.
 pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<HistoryEntry> {

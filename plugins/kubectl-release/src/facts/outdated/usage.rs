@@ -16,13 +16,11 @@ use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use kube::{ResourceExt as _, api::DynamicObject, core::Selector};
 
 use super::{Advice, KeelPolicy, Question, RepositoryFacts, question::TagStyle};
-use crate::{
-    facts::{
-        helm::RELEASE_NAME,
-        live::{LiveContainer, LiveWorkload, pod_metadata},
-        setup::applied::is_applied_by_kubectl,
-    },
-    read::collect::selector_of,
+use crate::facts::{
+    helm::RELEASE_NAME,
+    live::{LiveContainer, LiveWorkload, pod_metadata},
+    setup::applied::is_applied_by_kubectl,
+    snapshot::selector_of,
 };
 
 /// One image of one workload.

@@ -14,7 +14,7 @@ use belay_engine::{
 use jiff::Timestamp;
 
 use super::engine_input;
-use crate::{facts::live::LiveWorkload, read::Snapshot};
+use crate::facts::{live::LiveWorkload, snapshot::Snapshot};
 
 /// The targets that a request is for: one, or all members of a group.
 #[derive(Clone, Copy)]

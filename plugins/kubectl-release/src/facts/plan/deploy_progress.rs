@@ -16,13 +16,11 @@ use belay_engine::{
 use kube::ResourceExt;
 
 use super::{Members, followed_containers};
-use crate::{
-    facts::{
-        arrival::{Arrival, WorkloadState, describe_failure},
-        policy_refusal::is_refused_by_policy,
-        summary::TargetSummary,
-    },
-    read::Snapshot,
+use crate::facts::{
+    arrival::{Arrival, WorkloadState, describe_failure},
+    policy_refusal::is_refused_by_policy,
+    snapshot::Snapshot,
+    summary::TargetSummary,
 };
 
 const REPLACED: &str = "it was replaced before it was healthy";

@@ -12,7 +12,7 @@ use belay_engine::{
 use jiff::SignedDuration;
 
 use super::{Members, running_version};
-use crate::{facts::summary::TargetSummary, read::Snapshot};
+use crate::facts::{snapshot::Snapshot, summary::TargetSummary};
 
 /// No command still waits for the answer to a request of this age, even if the clocks differ.
 const MAX_UNANSWERED_AGE: SignedDuration = SignedDuration::from_mins(5);

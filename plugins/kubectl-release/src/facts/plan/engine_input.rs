@@ -15,12 +15,10 @@ use belay_engine::{
 use jiff::Timestamp;
 
 use super::preview::RollbackPreviewError;
-use crate::{
-    facts::{
-        live::{LiveWorkload, parse_workload},
-        obstacle::why_read_only,
-    },
-    read::{Fact, Snapshot, UnknownReason},
+use crate::facts::{
+    live::{LiveWorkload, parse_workload},
+    obstacle::why_read_only,
+    snapshot::{Fact, Snapshot, UnknownReason},
 };
 
 /// Returns the settings that the workload's operator is assumed to have.

@@ -37,8 +37,7 @@ use self::{
     describe::{describe_block, describe_destination, image_changes},
     route::Route,
 };
-use super::live::LiveWorkload;
-use crate::read::Snapshot;
+use super::{live::LiveWorkload, snapshot::Snapshot};
 
 /// How a target is rolled back.
 pub enum RollbackMethod<'s> {

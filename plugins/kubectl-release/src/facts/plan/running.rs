@@ -3,9 +3,9 @@
 use belay_api::{AnnotationPrefix, Release};
 use belay_engine::history;
 
-use crate::{
-    facts::live::{LiveContainer, LiveWorkload},
-    read::Snapshot,
+use crate::facts::{
+    live::{LiveContainer, LiveWorkload},
+    snapshot::Snapshot,
 };
 
 /// Returns the Release that has been activated and not yet replaced.

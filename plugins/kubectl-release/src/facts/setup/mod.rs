@@ -20,7 +20,7 @@ pub use self::{
     problem::SetupProblem,
     pull_secrets::RoleBinding,
 };
-use crate::read::Snapshot;
+use super::snapshot::Snapshot;
 
 /// What a listed namespace lacks once it has been deleted and created again.
 pub const LACKS_WRITE_BINDING: &str = "lacks the RoleBinding with which the operator changes \

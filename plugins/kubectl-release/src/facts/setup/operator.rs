@@ -8,7 +8,7 @@ use belay_api::{
 use belay_engine::advice::{CHART, Suggestion};
 use kube::ResourceExt as _;
 
-use crate::read::slim::Deployment;
+use crate::facts::snapshot::slim::Deployment;
 
 /// Says how the manual installs Belay.
 pub fn how_to_install(flags: &ClusterFlags) -> String {

@@ -22,9 +22,9 @@ use crate::{
         helm::{DeclaredImage, HelmRelease, Record},
         live::{LiveWorkload, shorten_image},
         obstacle::why_read_only,
+        snapshot::Snapshot,
         summary::TargetSummary,
     },
-    read::Snapshot,
 };
 
 /// A Helm release, with the state of the targets among its workloads.

@@ -29,9 +29,9 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
-    facts::{digest::ImageDigest, plan::running_version},
+    facts::{digest::ImageDigest, plan::running_version, snapshot::Snapshot},
     print::Line,
-    read::{Snapshot, SnapshotParts},
+    read::SnapshotParts,
 };
 
 const REFUSAL: &str = "refusing to approve without confirmation; pass --yes";

@@ -18,8 +18,10 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use crate::{
-    facts::plan::{gate_after_approval, running_release, running_version},
-    read::Snapshot,
+    facts::{
+        plan::{gate_after_approval, running_release, running_version},
+        snapshot::Snapshot,
+    },
     verbs::{approval::gated_candidate, target::Target},
 };
 

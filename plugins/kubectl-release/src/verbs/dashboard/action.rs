@@ -14,8 +14,8 @@ use super::{Dashboard, html::Frame, links::encode, words::sentence};
 use crate::{
     Cluster, Console, Error, Exit, Session,
     cli::{self, Cli},
+    facts::snapshot::NamespacedName,
     out::Terminal,
-    read::NamespacedName,
     session::Review,
     verbs::{approve, deploy, hold, reject, resume, rollback},
 };

@@ -23,12 +23,8 @@ use super::{
 };
 use crate::{
     Error, ErrorClass,
-    read::{
-        Fact, NamespacedName, Snapshot, SnapshotParts, UnknownReason,
-        api::api_resource,
-        fleet::{Depth, ListedTarget},
-        group::SharedFleet,
-    },
+    facts::snapshot::{Fact, ListedTarget, NamespacedName, Snapshot, UnknownReason},
+    read::{SnapshotParts, api::api_resource, fleet::Depth, group::SharedFleet},
     verbs::status::refresh::{Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_target},
 };
 

@@ -14,14 +14,11 @@ use crate::{
     facts::{
         history::HistoryEntry,
         obstacle::{GatedVersion, StuckRelease, is_block},
+        snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Outage},
         summary::TargetSummary,
     },
     print::Icon,
-    read::{
-        Fact, NamespacedName,
-        fleet::{Depth, Fleet, ListedTarget},
-        lease::Outage,
-    },
+    read::fleet::Depth,
     verbs::{
         display::DisplayOptions,
         status::{
@@ -327,7 +324,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{super::target_page::tests::options, *};
-    use crate::read::Object;
+    use crate::facts::snapshot::Object;
 
     fn member(state: &str, gate: Option<&str>) -> ListedTarget {
         let condition = |kind: &str, reason: &str| {

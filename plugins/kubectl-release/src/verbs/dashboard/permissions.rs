@@ -6,7 +6,8 @@ use kube::api::ApiResource;
 use super::action::ActionVerb;
 use crate::{
     Cluster,
-    read::{Snapshot, access::Access, api::api_resource},
+    facts::snapshot::Snapshot,
+    read::{access::Access, api::api_resource},
 };
 
 /// What the person may do to one target. The default is nothing.

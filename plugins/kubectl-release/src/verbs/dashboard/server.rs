@@ -22,7 +22,7 @@ use super::{
     html::{Frame, render},
     live_page::LivePage,
 };
-use crate::{Error, read::NamespacedName};
+use crate::{Error, facts::snapshot::NamespacedName};
 
 const STYLE: &str = include_str!("../../../assets/style.css");
 const SCRIPT: &str = include_str!("../../../assets/live.js");

@@ -19,8 +19,11 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::DryRun,
-    facts::plan::{Awaited, Members},
-    read::{Fact, Snapshot, SnapshotParts},
+    facts::{
+        plan::{Awaited, Members},
+        snapshot::{Fact, Snapshot},
+    },
+    read::SnapshotParts,
     verbs::target::Target,
 };
 

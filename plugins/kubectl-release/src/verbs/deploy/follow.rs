@@ -20,9 +20,9 @@ use crate::{
         obstacle::TroubledPod,
         plan::{Awaited, DeployProgress, Members},
         policy_refusal::RefusalTimer,
+        snapshot::Snapshot,
         summary::TargetSummary,
     },
-    read::Snapshot,
     verbs::{change::print_outcome, display::format_rfc3339, target::Target},
 };
 

@@ -25,9 +25,11 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::DryRun,
-    facts::plan::{Awaited, Members, Turn, Wish},
+    facts::{
+        plan::{Awaited, Members, Turn, Wish},
+        snapshot::Snapshot,
+    },
     print::Line,
-    read::Snapshot,
 };
 
 const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";

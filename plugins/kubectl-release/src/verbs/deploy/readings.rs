@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use crate::{
     Cluster, Error,
-    read::{Snapshot, SnapshotParts},
+    facts::snapshot::Snapshot,
+    read::SnapshotParts,
     verbs::status::refresh::{Rate, Refresh, Tick, watch_target},
 };
 

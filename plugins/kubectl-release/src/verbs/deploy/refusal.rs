@@ -13,8 +13,8 @@ use crate::{
     facts::{
         explanation::can_roll_back,
         plan::{Destination, Members},
+        snapshot::Snapshot,
     },
-    read::Snapshot,
     verbs::target::Target,
 };
 

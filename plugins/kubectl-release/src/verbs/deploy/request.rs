@@ -19,7 +19,7 @@ use crate::{
     Error, Session,
     cli::change::DryRun,
     error::ErrorClass,
-    read::Snapshot,
+    facts::snapshot::Snapshot,
     verbs::{change::patch_params, identity, target::Target},
 };
 

@@ -18,13 +18,12 @@ use crate::{
     facts::{
         doctor::{Check, Finding, Level},
         setup::{OperatorDeployment, how_to_install},
+        snapshot::{Fact, UnknownReason, slim::Deployment},
         version::{Build, Skew, skew},
     },
     read::{
-        Fact, UnknownReason,
         access::Access,
         api::{api_resource, resource_name},
-        slim::Deployment,
     },
     verbs::version::{PLUGIN_VERSION, plugin_build, read_operator_build},
 };

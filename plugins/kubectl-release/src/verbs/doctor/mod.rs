@@ -23,10 +23,11 @@ use crate::{
     Cluster, Error, Exit, Session,
     facts::{
         doctor::{Check, Finding, Guards, Level, ReportedWorkloads},
+        snapshot::NamespacedName,
         version::operator_version,
     },
     print::{Line, object},
-    read::{NamespacedName, api::api_resource},
+    read::api::api_resource,
 };
 
 /// The object of a finding that concerns the installation as a whole.

@@ -13,8 +13,8 @@ use crate::{
     facts::{
         doctor::{Check, Finding, Level},
         setup::OperatorDeployment,
+        snapshot::slim::Deployment,
     },
-    read::slim::Deployment,
 };
 
 /// The lengths that the Standard Webhooks specification allows for a signing key.

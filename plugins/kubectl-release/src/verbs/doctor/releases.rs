@@ -13,8 +13,9 @@ use crate::{
             chart::{self, ParsedManifest},
             record,
         },
+        snapshot::NamespacedName,
     },
-    read::{NamespacedName, helm_release::AutoscalerCache},
+    read::helm_release::AutoscalerCache,
 };
 
 /// How many releases are read concurrently.

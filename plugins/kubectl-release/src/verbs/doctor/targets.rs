@@ -18,13 +18,13 @@ use crate::{
     Cluster, Error,
     facts::{
         doctor::{Check, Finding, Guards, Level, ReportedWorkloads, TargetInputs, check_target},
+        snapshot::{NamespacedName, Snapshot, deserialize_object, slim::Deployment},
         summary::TargetSummary,
     },
     read::{
-        NamespacedName, Snapshot, SnapshotParts,
-        api::{api_resource, deserialize_object},
+        SnapshotParts,
+        api::api_resource,
         group::SharedFleet,
-        slim::Deployment,
         unsupported::{UnfollowedWorkload, WorkloadSearch},
     },
 };

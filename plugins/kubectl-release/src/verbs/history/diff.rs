@@ -15,9 +15,9 @@ use crate::{
     facts::{
         changes::{HASH_LABEL, has_images},
         history::HistoryEntry,
+        snapshot::{Snapshot, slim::ReplicaSet},
     },
     print::{Line, Paint, object},
-    read::{Snapshot, slim::ReplicaSet},
 };
 
 /// One side of the diff.

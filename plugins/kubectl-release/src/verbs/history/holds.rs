@@ -19,13 +19,10 @@ use crate::{
     Cluster,
     facts::{
         live::LiveWorkload,
+        snapshot::{Fleet, Snapshot, prefix_of},
         timeline::{TimelineRow, timeline},
     },
-    read::{
-        Snapshot,
-        api::api_resource,
-        fleet::{Fleet, prefix_of},
-    },
+    read::api::api_resource,
 };
 
 #[derive(Default)]

@@ -16,10 +16,11 @@ use crate::{
     facts::{
         age,
         history::{HistoryEntry, add_approvals, add_migrations, entries, is_pruned, newer_schema},
+        snapshot::Snapshot,
         timeline::TimelineRow,
     },
     print::{Line, Table, object, table::Shrink},
-    read::{Snapshot, SnapshotParts},
+    read::SnapshotParts,
 };
 
 const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "NOTE"];

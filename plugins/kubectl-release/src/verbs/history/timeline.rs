@@ -17,6 +17,7 @@ use crate::{
     facts::{
         age,
         history::describe_initiator,
+        snapshot::{Object, prefix_of},
         timeline::{TimelineRow, timeline},
     },
     print::{
@@ -24,11 +25,7 @@ use crate::{
         object::{self, REPORT_VERSION},
         table::Shrink,
     },
-    read::{
-        Object,
-        api::api_resource,
-        fleet::{Depth, prefix_of},
-    },
+    read::{api::api_resource, fleet::Depth},
     verbs::display::{DisplayOptions, note_unparsed, skipped_namespace_columns},
 };
 

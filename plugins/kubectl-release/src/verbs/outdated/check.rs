@@ -13,9 +13,10 @@ use crate::{
     facts::{
         obstacle::{note_message, why_read_only},
         outdated::{ImageUse, Support},
+        snapshot::{Fact, Snapshot},
         summary::TargetSummary,
     },
-    read::{Fact, Snapshot, SnapshotParts, registries::Deadline},
+    read::{SnapshotParts, registries::Deadline},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -16,8 +16,11 @@ use kube::runtime::{WatchStreamExt as _, watcher};
 use crate::{
     Error, Exit, Session,
     error::ErrorClass,
-    facts::explanation::explain,
-    read::{Object, Snapshot, api::api_resource},
+    facts::{
+        explanation::explain,
+        snapshot::{Object, Snapshot},
+    },
+    read::api::api_resource,
     verbs::{display::format_rfc3339, target::TargetRef},
 };
 

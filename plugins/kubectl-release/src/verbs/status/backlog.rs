@@ -9,10 +9,10 @@ use crate::{
             GatedVersion, StuckRelease, has_rollout_problem, note_message, outside_range,
             versions_at_gates,
         },
+        snapshot::{ListedTarget, prefix_of},
         summary::TargetSummary,
     },
     print::Icon,
-    read::fleet::{ListedTarget, prefix_of},
     verbs::display::DisplayOptions,
 };
 

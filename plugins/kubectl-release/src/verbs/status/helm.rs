@@ -9,9 +9,9 @@ use crate::{
             chart::{ContainerId, used_belay},
         },
         live::{LiveContainer, tag},
+        snapshot::{Fact, UnknownReason},
     },
     print::{Icon, Line, Paint},
-    read::{Fact, UnknownReason},
     verbs::display::{DisplayOptions, field, unknown_value},
 };
 

@@ -12,9 +12,9 @@ use crate::{
         digest::ImageDigest,
         history,
         live::{self, LiveContainer, LiveWorkload},
+        snapshot::Fact,
     },
     print::{Line, Paint},
-    read::Fact,
     verbs::display::{DisplayOptions, field, unknown_value},
 };
 

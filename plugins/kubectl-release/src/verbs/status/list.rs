@@ -28,13 +28,10 @@ use crate::{
         helm::{DeclaredImage, RELEASE_NAME},
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
         obstacle::{StuckRelease, note_message, why_read_only},
+        snapshot::{Fact, Fleet, ListedTarget, NamespacedName, prefix_of},
         summary::TargetSummary,
     },
     print::{Icon, Line, Paint, Table, table::Shrink},
-    read::{
-        Fact, NamespacedName,
-        fleet::{Fleet, ListedTarget, prefix_of},
-    },
     verbs::display::{DisplayOptions, skipped_namespace_columns},
 };
 

@@ -30,13 +30,14 @@ pub(super) use self::view::TargetView;
 use super::display::note_unparsed;
 use crate::{
     Cluster, Error, Exit, Session,
-    facts::{automation, helm::DeclaredImage, version::operator_version},
-    print::object,
-    read::{
-        Snapshot, SnapshotParts, UnknownReason,
-        fleet::{Fleet, ListedTarget},
-        lease::{Operators, Outage},
+    facts::{
+        automation,
+        helm::DeclaredImage,
+        snapshot::{Fleet, ListedTarget, Operators, Outage, Snapshot, UnknownReason},
+        version::operator_version,
     },
+    print::object,
+    read::SnapshotParts,
 };
 
 pub(crate) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {

@@ -5,9 +5,8 @@ use kube::ResourceExt as _;
 use super::args::StatusArgs;
 use crate::{
     Cluster, Error, Exit, Session,
-    facts::{automation, history::HistoryEntry, pipeline},
+    facts::{automation, history::HistoryEntry, pipeline, snapshot::Snapshot},
     print::{Icon, Line, Table, object},
-    read::Snapshot,
     verbs::{self, display::skipped_namespace_columns},
 };
 

@@ -15,7 +15,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use crate::{
     Cluster,
-    read::{NamespacedName, Snapshot, api::api_resource, collect::selector_of},
+    facts::snapshot::{NamespacedName, Snapshot, selector_of},
+    read::api::api_resource,
 };
 
 /// How often ages are updated. [`Rate::poll_seconds`] is counted in these ticks.

@@ -9,9 +9,9 @@ use crate::{
     facts::{
         obstacle::{TroubledPod, is_owned_by_replica_set},
         pods::{PodLine, followed_names},
+        snapshot::slim::{ReplicaSet, revision},
     },
     print::{Icon, Line, Table},
-    read::{collect::revision, slim::ReplicaSet},
     verbs::display::DisplayOptions,
 };
 

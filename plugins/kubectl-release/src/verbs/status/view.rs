@@ -7,10 +7,10 @@ use crate::{
     facts::{
         live::{LiveContainer, LiveWorkload},
         obstacle::Reverted,
+        snapshot::Snapshot,
         summary::TargetSummary,
     },
     print::object,
-    read::Snapshot,
 };
 
 /// A snapshot, with the derived values that all lines share.

@@ -22,10 +22,14 @@ use crate::{
     cli::output::Format,
     error::ErrorClass,
     facts::{
-        arrival::Arrival, diagnosis::Diagnosis, obstacle::why_read_only, summary::TargetSummary,
+        arrival::Arrival,
+        diagnosis::Diagnosis,
+        obstacle::why_read_only,
+        snapshot::{Fact, Outage, Snapshot},
+        summary::TargetSummary,
     },
     print::object,
-    read::{Fact, Snapshot, SnapshotParts, lease::Outage},
+    read::SnapshotParts,
 };
 
 /// A watch of one target shows at most five frames a second.

@@ -16,12 +16,9 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::output::Format,
+    facts::snapshot::{Fleet, ListedTarget, NamespacedName},
     print::object,
-    read::{
-        NamespacedName,
-        api::api_resource,
-        fleet::{Fleet, ListedTarget},
-    },
+    read::api::api_resource,
     verbs::display::{STATUS_WIDTH, outage_lines},
 };
 

@@ -1,15 +1,16 @@
-//! Checks that the crates keep to the layers of docs/architecture.md.
+//! Checks that the crates and the plugin's modules keep to the layers of docs/architecture.md.
 //!
-//! The check is a pure function, so that tests can show how it fails. Only [`run`] reads the work
+//! Each check is a pure function, so that tests can show how it fails. Only [`run`] reads the work
 //! tree and runs cargo.
 
+mod facts;
 mod layers;
 mod metadata;
 mod repository;
 
 use std::{fmt, fs, path::Path};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use self::{metadata::Metadata, repository::Repository};
 
@@ -46,7 +47,13 @@ impl fmt::Display for Finding {
 pub fn run(root: &Path) -> Result<Vec<Finding>> {
     let repository = Repository::open(root)?;
     let metadata = Metadata::read(root)?;
-    Ok(layers::check(&metadata, repository.files()))
+    let mut findings = layers::check(&metadata, repository.files());
+
+    for path in repository.files().iter().filter(|path| path.starts_with(facts::FOLDER)) {
+        let text = fs::read_to_string(root.join(path)).with_context(|| format!("read {path}"))?;
+        findings.extend(facts::check(path, &text));
+    }
+    Ok(findings)
 }
 
 /// The Markdown pages of the work tree at `root`.

@@ -16,9 +16,11 @@ use self::{
 };
 use super::Diagnosis;
 use crate::{
-    facts::chain::Chain,
+    facts::{
+        chain::Chain,
+        snapshot::{Fact, Snapshot, UnknownReason},
+    },
     print::Icon,
-    read::{Fact, Snapshot, UnknownReason},
     verbs::dashboard::diagnosis_on_page,
 };
 

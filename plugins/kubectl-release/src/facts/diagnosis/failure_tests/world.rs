@@ -28,9 +28,10 @@ use super::{
     events::events_between,
     pods::{self, NO_QUOTA, Way},
 };
-use crate::{
-    facts::{diagnosis::tests::at, live::parse_workload},
-    read::{Fact, Object, Snapshot},
+use crate::facts::{
+    diagnosis::tests::at,
+    live::parse_workload,
+    snapshot::{Fact, Object, Snapshot},
 };
 
 const START: i64 = 1_800_000_000;

@@ -32,9 +32,9 @@ use crate::{
         live::LiveContainer,
         pipeline,
         plan::Destination,
+        snapshot::{NamespacedName, Outage, Snapshot},
     },
     print::Icon,
-    read::{NamespacedName, Snapshot, lease::Outage},
     verbs::{display::DisplayOptions, status::TargetView},
 };
 

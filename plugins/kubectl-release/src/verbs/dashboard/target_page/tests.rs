@@ -4,8 +4,8 @@ use serde_json::{Value, from_value, json};
 
 use super::{super::html::render, *};
 use crate::{
+    facts::snapshot::{Fact, Object, UnknownReason},
     print::Style,
-    read::{Fact, Object, UnknownReason},
 };
 
 const TIME: &str = "2026-01-01T00:00:00Z";

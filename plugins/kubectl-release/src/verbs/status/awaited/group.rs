@@ -14,13 +14,11 @@ use kube::ResourceExt as _;
 use tokio::time::Instant;
 
 use super::{AwaitedVersion, Reading, WaitProgress, describe_refusal_at};
-use crate::{
-    facts::{
-        arrival::{Arrival, WorkloadState},
-        obstacle::TroubledPod,
-        summary::TargetSummary,
-    },
-    read::Snapshot,
+use crate::facts::{
+    arrival::{Arrival, WorkloadState},
+    obstacle::TroubledPod,
+    snapshot::Snapshot,
+    summary::TargetSummary,
 };
 
 /// For how long a wait expects members that it has read before to become readable again. One lost

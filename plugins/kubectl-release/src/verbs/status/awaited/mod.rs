@@ -39,9 +39,9 @@ use crate::{
         history::image_tag,
         obstacle::{describe_gate, note_message, selected_candidate, why_read_only},
         policy_refusal::{RefusalTimer, is_refused_by_policy},
+        snapshot::Fact,
         summary::TargetSummary,
     },
-    read::Fact,
     verbs::target::is_no_update,
 };
 

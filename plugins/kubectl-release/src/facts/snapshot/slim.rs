@@ -3,9 +3,11 @@
 
 use belay_engine::slim::without_managed_fields;
 use k8s_openapi::api::apps::v1 as apps;
-use kube::{Resource, api::ObjectMeta};
+use kube::{Resource, ResourceExt as _, api::ObjectMeta};
 use serde::Deserialize;
 use serde_json::Value;
+
+use crate::facts::live::REVISION_ANNOTATION;
 
 /// A ReplicaSet. Its template stays JSON, because `history --diff` compares all of it.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Resource)]
@@ -16,6 +18,11 @@ pub struct ReplicaSet {
     pub metadata: ObjectMeta,
     pub spec: ReplicatedSpec<Value>,
     pub status: ReplicaCounts,
+}
+
+/// Returns the revision that the Deployment controller gave a ReplicaSet.
+pub fn revision(replica_set: &ReplicaSet) -> Option<u64> {
+    replica_set.annotations().get(REVISION_ANNOTATION)?.parse().ok()
 }
 
 /// A pod template of a StatefulSet. Its `managedFields` tell when it was last reused.

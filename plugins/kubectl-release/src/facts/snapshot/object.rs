@@ -7,7 +7,7 @@ use kube::api::DynamicObject;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{api::deserialize_object, fact::Fact};
+use super::Fact;
 use crate::{
     error::Error,
     print::object::{without_failure_log, without_managed_fields},
@@ -37,4 +37,9 @@ impl<T> Fact<Vec<Object<T>>> {
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.value().into_iter().flatten().map(|object| &object.value)
     }
+}
+
+/// Deserializes an object into this version's type.
+pub fn deserialize_object<T: DeserializeOwned>(raw: &Value) -> Result<T, Error> {
+    T::deserialize(raw).map_err(|error| Error::other(format!("read the object: {error}")))
 }

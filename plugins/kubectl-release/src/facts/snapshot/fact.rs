@@ -6,7 +6,7 @@
 use crate::error::{Error, ErrorClass};
 
 /// The reason of an [`Error`] about a kind that the API server does not serve.
-pub(super) const NOT_SERVED: &str = "NotServed";
+pub(crate) const NOT_SERVED: &str = "NotServed";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact<T> {

@@ -1,4 +1,12 @@
-//! The objects of one target, read together.
+//! The objects of one target, read together, and the other plain types that `read` fills.
+
+mod fact;
+mod fleet;
+mod namespaced_name;
+mod object;
+mod operators;
+mod selector;
+pub mod slim;
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NextStep, Release, ReleaseTarget, Rollback,
@@ -16,82 +24,23 @@ use kube::{
     api::{ApiResource, DynamicObject},
 };
 
-use super::{
-    fact::{Fact, NOT_SERVED, UnknownReason},
-    fleet::prefix_of,
-    group::Group,
-    lease::{Operators, Outage},
-    object::Object,
-    slim::{ControllerRevision, Deployment, ReplicaSet},
+use self::slim::{ControllerRevision, Deployment, ReplicaSet};
+pub(crate) use self::{fact::NOT_SERVED, operators::lease_annotation};
+pub use self::{
+    fact::{Fact, UnknownReason},
+    fleet::{Fleet, Group, ListedTarget, prefix_of},
+    namespaced_name::NamespacedName,
+    object::{Object, deserialize_object},
+    operators::{Operator, Operators, Outage, list_operator_pods},
+    selector::selector_of,
 };
 use crate::{
-    Cluster,
     error::{Error, ErrorClass},
     facts::{
         autoscaler::AtMaximum, left_behind::LeftBehind, live::LiveWorkload,
         setup::operator::how_to_install,
     },
 };
-
-/// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct SnapshotParts {
-    pub releases: bool,
-    pub rollbacks: bool,
-    pub policies: bool,
-    /// The workload's ReplicaSets. Only a Deployment has them.
-    pub replica_sets: bool,
-    /// What a StatefulSet has in their place.
-    pub controller_revisions: bool,
-    pub pods: bool,
-    /// The records of the Helm release that the workload belongs to.
-    pub helm_records: bool,
-    /// The operator's Deployments, and the state of the namespaces in which it may write.
-    pub operator: bool,
-    /// The members of its group.
-    pub group: bool,
-    /// A snapshot of each member of its group, with its Releases. Planning a rollback needs them.
-    pub member_snapshots: bool,
-    /// With those snapshots, the other members' ReplicaSets and pods.
-    pub member_pods: bool,
-    /// The migration's Job, and the namespace's hold.
-    pub surroundings: bool,
-    /// The autoscaler and the workloads left behind. Finding them lists the whole namespace.
-    pub neighbours: bool,
-    /// Whether its operator runs.
-    pub lease: bool,
-}
-
-impl SnapshotParts {
-    /// All that a diagnosis may need.
-    pub const ALL: Self = Self {
-        releases: true,
-        rollbacks: true,
-        policies: true,
-        replica_sets: true,
-        controller_revisions: true,
-        pods: true,
-        helm_records: true,
-        operator: true,
-        group: true,
-        member_snapshots: true,
-        member_pods: false,
-        surroundings: true,
-        neighbours: true,
-        lease: true,
-    };
-
-    /// What the plan of an update or a rollback needs, and whether an operator will carry it out.
-    pub fn for_plan() -> Self {
-        Self {
-            releases: true,
-            rollbacks: true,
-            member_snapshots: true,
-            lease: true,
-            ..Self::default()
-        }
-    }
-}
 
 /// The objects of one target.
 #[derive(Debug, Clone, Default)]
@@ -218,7 +167,7 @@ impl Snapshot {
             && self.releases.values().any(|release| is_from_pipeline(release, &prefix))
     }
 
-    pub(super) fn missing_target_error(&self, prefix: &AnnotationPrefix) -> Error {
+    pub(crate) fn missing_target_error(&self, prefix: &AnnotationPrefix) -> Error {
         let Self { name, namespace, .. } = self;
         let message =
             format!("releasetargets.belay.dev \"{name}\" not found in namespace {namespace}");
@@ -296,17 +245,7 @@ impl Snapshot {
     }
 }
 
-impl Cluster {
-    /// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
-    pub fn explain_not_installed(&self, error: Error) -> Error {
-        match error.reason.as_deref() {
-            Some(NOT_SERVED) => not_installed(&error.message, &self.flags),
-            _ => error,
-        }
-    }
-}
-
-fn not_installed(cause: &str, flags: &ClusterFlags) -> Error {
+pub(crate) fn not_installed(cause: &str, flags: &ClusterFlags) -> Error {
     Error::not_found("Belay is not installed in this cluster")
         .with_cause(cause)
         .with_hint(how_to_install(flags))

@@ -1,0 +1,110 @@
+//! Several targets with their workloads: those of a namespace, of the cluster, or of a group.
+
+use std::collections::BTreeMap;
+
+use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
+use kube::ResourceExt as _;
+
+use super::{Fact, NamespacedName, Object, Operators};
+use crate::facts::{
+    helm::{DeclaredImage, RELEASE_NAME, RELEASE_NAMESPACE},
+    live::LiveWorkload,
+    summary::TargetSummary,
+};
+
+/// A target in a list.
+#[derive(Debug, Clone)]
+pub struct ListedTarget {
+    pub target: Object<ReleaseTarget>,
+    /// The workload, or `None` if it does not exist.
+    pub live: Fact<Option<LiveWorkload>>,
+    /// The image in the workload's chart. It is set at `Depth::Chart`, if Helm installed it.
+    pub declared_image: Option<DeclaredImage>,
+    /// The versions that have a ready pod, if `Cluster::read_serving` has read them.
+    pub serving: Option<Vec<String>>,
+}
+
+impl ListedTarget {
+    pub fn status(&self) -> Option<&TargetStatus> {
+        self.target.value.status.as_ref()
+    }
+
+    /// The workload, if it was read and exists.
+    pub fn live(&self) -> Option<&LiveWorkload> {
+        self.live.value()?.as_ref()
+    }
+
+    pub(crate) fn workload_name(&self) -> Option<NamespacedName> {
+        let name = self.status()?.workload.as_ref()?.name.clone();
+        Some(NamespacedName { namespace: self.target.value.namespace().unwrap_or_default(), name })
+    }
+
+    pub(crate) fn helm_release_name(&self) -> Option<NamespacedName> {
+        let annotations = &self.live()?.annotations;
+        let name = annotations.get(RELEASE_NAME)?.clone();
+        let namespace = match annotations.get(RELEASE_NAMESPACE) {
+            Some(namespace) => namespace.clone(),
+            None => self.target.value.namespace().unwrap_or_default(),
+        };
+        Some(NamespacedName { namespace, name })
+    }
+}
+
+/// The targets of a namespace or of the cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Fleet {
+    /// The targets, sorted by namespace and name.
+    pub targets: Vec<ListedTarget>,
+    /// An error for each listed object that this version cannot parse.
+    pub parse_errors: BTreeMap<NamespacedName, String>,
+    /// The targets' operators. It is empty until `Cluster::check_operators` has run.
+    pub operators: Operators,
+}
+
+impl Fleet {
+    /// Summarizes a target. Its state is `Unknown` while no operator updates its status.
+    pub fn summary(&self, listed: &ListedTarget) -> TargetSummary {
+        match self.operators.outage(listed.status()) {
+            Some(outage) => TargetSummary::unknown(&outage.description),
+            None => TargetSummary::from_status(listed.status()),
+        }
+    }
+}
+
+/// The targets of a namespace whose workloads have the same `group`.
+#[derive(Debug, Clone)]
+pub struct Group {
+    pub name: String,
+    /// The members, sorted by name.
+    pub members: Fact<Vec<ListedTarget>>,
+}
+
+impl Group {
+    /// Names the members other than `target`, for a sentence. Returns `None` if there are none.
+    pub fn describe_others(&self, target: &str) -> Option<String> {
+        let group = &self.name;
+        let members = match self.members.as_result() {
+            Ok(members) => members,
+            Err(why) => {
+                let why = why.describe();
+                return Some(format!("the rest of the group {group} (unknown: {why})"));
+            }
+        };
+
+        let names = members.iter().map(|member| member.target.value.name_any());
+        let others: Vec<_> = names.filter(|name| name != target).collect();
+        if others.is_empty() {
+            return None;
+        }
+        Some(format!("{} (group {group})", others.join(", ")))
+    }
+}
+
+/// Returns a target's annotation prefix: from the flag, then from its status, then the default.
+pub fn prefix_of(target: &ReleaseTarget, flag: Option<&AnnotationPrefix>) -> AnnotationPrefix {
+    if let Some(prefix) = flag {
+        return prefix.clone();
+    }
+    let recorded = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
+    recorded.and_then(|prefix| prefix.parse().ok()).unwrap_or_default()
+}
