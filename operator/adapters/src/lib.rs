@@ -16,8 +16,8 @@ pub mod cluster;
 pub mod forge;
 pub mod notify;
 
-use belay_registry::support::{body, clock, json_object, retry_after};
+use belay_registry::support::{body, json_object, retry_after};
 pub use belay_registry::{
-    self as registry, Clock,
+    self as registry,
     support::{credential_file, egress},
 };

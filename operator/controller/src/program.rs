@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_adapters::Clock;
+use belay_clock::Clock;
 use belay_engine::replay::{Agreement, Replayed, replay};
 use tokio::runtime::{Builder, Runtime};
 use tracing_subscriber::EnvFilter;

@@ -6,13 +6,11 @@
 use std::{collections::BTreeMap, io::Write, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use belay_adapters::{
-    cluster::{
-        ClaimedScaledObject, ErrorClass, OperatorStopper, RequestError, ScalerReader, ServerClock,
-        WriteScope, Writer, WriterSettings,
-    },
-    registry::support::clock::between,
+use belay_adapters::cluster::{
+    ClaimedScaledObject, ErrorClass, OperatorStopper, RequestError, ScalerReader, ServerClock,
+    WriteScope, Writer, WriterSettings,
 };
+use belay_clock::between;
 use belay_connect::error_chain;
 use belay_engine::{
     Timestamp,

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::Clock;
 use futures::future::BoxFuture;
 use reqwest::Url;
 use tower::util::MapFutureLayer;
@@ -22,10 +23,7 @@ use super::{
     sessions::Sessions,
     throttles::Throttles,
 };
-use crate::support::{
-    clock::Clock,
-    egress::{self, Proxy},
-};
+use crate::support::egress::{self, Proxy};
 
 #[derive(Debug, Clone)]
 pub struct RegistrySettings {

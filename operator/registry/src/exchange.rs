@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use belay_clock::{after, between};
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, header};
 use jiff::Timestamp;
@@ -22,7 +23,6 @@ use super::{
 };
 use crate::support::{
     body::{self, BodyError},
-    clock::{after, between},
     retry_after,
 };
 

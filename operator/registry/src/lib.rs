@@ -62,5 +62,4 @@ pub use self::{
     patience::Patience,
     pull_secret::{PullSecret, SecretProblem, UnreadableSecret},
     resolver::{DnsLookup, checked_client_builder},
-    support::clock::Clock,
 };

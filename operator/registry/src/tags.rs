@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use belay_clock::between;
 use belay_engine::selection::{Shortlist, TagFilter, Versions};
 use http::{StatusCode, header};
 use reqwest::Url;
@@ -17,7 +18,7 @@ use super::{
     reply::Reply,
     sessions::RepositorySession,
 };
-use crate::support::{clock::between, json_object::JsonObject};
+use crate::support::json_object::JsonObject;
 
 /// The timeout for all pages of a list together.
 const LIST_TIMEOUT: Duration = Duration::from_mins(5);

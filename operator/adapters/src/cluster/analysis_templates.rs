@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use belay_clock::Clock;
 use belay_connect::error_chain;
 use belay_engine::analysis::{TemplateQuery, Templates};
 use kube::{
@@ -12,7 +13,6 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::send::ApiSender;
-use crate::Clock;
 
 /// The timeout of one list request.
 const LIST_TIMEOUT: Duration = Duration::from_secs(40);

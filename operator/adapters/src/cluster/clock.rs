@@ -8,9 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use belay_clock::{Clock, after, between};
 use jiff::{SignedDuration, Timestamp};
-
-use crate::clock::{self, Clock};
 
 /// How far a `Date` header may lag without meaning that the server's clock went back. The header is
 /// truncated to whole seconds, and is written before the response is sent.
@@ -58,7 +57,7 @@ struct Anchor {
 
 impl Anchor {
     fn server_time_at(self, local: Instant) -> Timestamp {
-        clock::after(self.server, local.saturating_duration_since(self.local))
+        after(self.server, local.saturating_duration_since(self.local))
     }
 
     /// Whether replacing this anchor with `new` would move the clock by more than a correction.
@@ -81,7 +80,7 @@ impl Anchor {
         let round_trip = now.saturating_duration_since(sent_at);
         let slack = MAX_DATE_LAG.saturating_add(round_trip);
         let is_behind = estimate < date;
-        let is_too_far_ahead = clock::between(date, estimate) >= slack;
+        let is_too_far_ahead = between(date, estimate) >= slack;
         if is_behind || is_too_far_ahead { fresh } else { last }
     }
 }

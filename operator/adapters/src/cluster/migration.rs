@@ -1,6 +1,7 @@
 //! Reads the Job of a migration, or its template.
 
 use belay_api::AnnotationPrefix;
+use belay_clock::Clock;
 use belay_engine::{
     migration::{
         EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationObjects, MigrationQuery,
@@ -19,7 +20,6 @@ use super::{
     RequestError,
     send::{ApiSender, REQUEST_TIMEOUT, request_builder},
 };
-use crate::Clock;
 
 /// How many of a Job's pods are read. By default a Job retries six times, with one pod each.
 const MAX_PODS: u32 = 20;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use belay_api::{Release, Rollback};
+use belay_clock::Clock;
 use belay_engine::{
     failure_log::{LogSource, MAX_BYTES, MAX_LINES},
     slim::Pod,
@@ -19,7 +20,6 @@ use super::{
     RequestError,
     send::{ApiSender, REQUEST_TIMEOUT, request_builder, within, workload_request_builder},
 };
-use crate::Clock;
 
 /// The timeout for listing the Releases of one target, while the API server is busy with all.
 const LIST_TIMEOUT: Duration = Duration::from_secs(20);

@@ -4,6 +4,7 @@ use belay_api::{
     AnnotationPrefix,
     crd::{self, SCHEMA_VERSION},
 };
+use belay_clock::Clock;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Client, Resource as _,
@@ -15,7 +16,6 @@ use super::{
     RequestError,
     send::{ApiSender, REQUEST_TIMEOUT},
 };
-use crate::clock::Clock;
 
 /// Why the operator must not write yet.
 #[derive(Debug, thiserror::Error)]

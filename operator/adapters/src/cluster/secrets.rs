@@ -1,5 +1,6 @@
 //! Reads the image pull secrets of a workload's pods.
 
+use belay_clock::Clock;
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodSpec, Secret, ServiceAccount};
 use kube::Client;
 
@@ -7,10 +8,7 @@ use super::{
     ErrorClass,
     send::{ApiSender, Namespaced, REQUEST_TIMEOUT},
 };
-use crate::{
-    clock::Clock,
-    registry::{Keyring, PullSecret, UnreadableSecret},
-};
+use crate::registry::{Keyring, PullSecret, UnreadableSecret};
 
 /// Why a workload's pull secrets could not be read. It never includes a Secret's content.
 #[derive(Debug, thiserror::Error)]

@@ -6,6 +6,7 @@
 use std::{fmt, time::Duration};
 
 use belay_api::limits;
+use belay_clock::{Clock, after};
 use belay_engine::workload::WorkloadKind;
 use http::{Request, Uri, response::Parts};
 use http_body_util::BodyExt as _;
@@ -20,10 +21,7 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::error::{Cause, ErrorClass, RequestError};
-use crate::{
-    clock::{self, Clock},
-    retry_after,
-};
+use crate::retry_after;
 
 /// The timeout of one read.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -241,7 +239,7 @@ fn classify_status(
     requested_wait: Option<Duration>,
     now: Timestamp,
 ) -> ErrorClass {
-    let throttled_for = |wait| ErrorClass::Throttled { until: clock::after(now, wait) };
+    let throttled_for = |wait| ErrorClass::Throttled { until: after(now, wait) };
     match (status.code, requested_wait) {
         (429, wait) => throttled_for(wait.unwrap_or(DEFAULT_RETRY_AFTER)),
         (500.., Some(wait)) => throttled_for(wait),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use belay_clock::Clock;
 use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease};
 use kube::{
     Client,
@@ -14,7 +15,6 @@ use super::{
     lease::fields::holder,
     send::{ApiSender, request_builder},
 };
-use crate::clock::Clock;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 

@@ -8,13 +8,11 @@
 
 use std::time::Duration;
 
+use belay_clock::{after, between};
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 
-use crate::{
-    clock::{after, between},
-    retry_after,
-};
+use crate::retry_after;
 
 /// The delay after a secondary rate limit that names none. It doubles up to the maximum.
 const SECONDARY_DELAY: Duration = Duration::from_mins(1);

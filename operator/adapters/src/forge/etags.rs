@@ -6,11 +6,11 @@
 
 use std::{any::Any, collections::HashMap, sync::Arc, time::Duration};
 
+use belay_clock::after;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use jiff::Timestamp;
 
 use super::Page;
-use crate::clock::after;
 
 /// How long `Last-Modified` is trusted. It cannot show that an older release became the latest one.
 const LAST_MODIFIED_TTL: Duration = Duration::from_hours(2);

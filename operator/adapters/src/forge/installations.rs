@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::between;
 use jiff::Timestamp;
 use serde::Deserialize;
 
 use super::{AppKey, ForgeClient, ForgeCredential, ForgeResponse, ForgeSettings, ReadFailure};
-use crate::clock::between;
 
 /// How long the list is cached. Reading an unchanged list costs no rate limit.
 const LIST_TTL: Duration = Duration::from_mins(1);

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::between;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use jiff::Timestamp;
 use tokio::sync::Notify;
@@ -17,7 +18,6 @@ use super::{
     Forge, PollPace, PollResult, ReleaseQuery, RepoSlug, WantedReleases, next_poll,
     poller_state::{DuePolls, LastPoll, LastRead, PollTotals, PollerState},
 };
-use crate::clock::between;
 
 /// The maximum sleep, so that a forward jump of the clock is noticed.
 const MAX_SLEEP: Duration = Duration::from_mins(1);

@@ -10,12 +10,12 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::{after, between};
 use jiff::Timestamp;
 
 use super::{
     PollOutcome, PollResult, ReadFailure, ReleaseQuery, RepoSlug, RequestCounts, WantedReleases,
 };
-use crate::clock::{after, between};
 
 /// If the last poll seems to lie this far in the future, the clock has been set back.
 const MAX_CLOCK_SETBACK: Duration = Duration::from_mins(1);

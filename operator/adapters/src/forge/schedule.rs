@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
+use belay_clock::{after, between};
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
 use super::Quota;
-use crate::clock::{after, between};
 
 /// The interval between anonymous requests. GitHub allows 60 an hour, and this leaves some spare.
 const ANONYMOUS_SPACING: Duration = Duration::from_secs(75);

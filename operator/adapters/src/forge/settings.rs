@@ -2,8 +2,10 @@
 
 use std::{fmt, time::Duration};
 
+use belay_clock::Clock;
+
 use super::ForgeCredential;
-use crate::{clock::Clock, egress::Proxy};
+use crate::egress::Proxy;
 
 #[derive(Clone)]
 pub struct ForgeSettings {

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::Clock;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -19,7 +20,6 @@ use serde_json::json;
 use tower::{BoxError, Service};
 
 use crate::{
-    Clock,
     body::{self, BodyError},
     egress::{Proxy, RefusedPassword, USER_AGENT},
     json_object::JsonObject,

@@ -3,14 +3,11 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use belay_adapters::{
-    Clock,
-    cluster::{
-        self, ErrorClass, RequestError, ServerClock, WriteResult, WriteScope, Writer,
-        WriterSettings,
-    },
+use belay_adapters::cluster::{
+    self, ErrorClass, RequestError, ServerClock, WriteResult, WriteScope, Writer, WriterSettings,
 };
 use belay_api::{AnnotationPrefix, crd};
+use belay_clock::Clock;
 use belay_engine::workload::{WorkloadKind, WorkloadObject};
 use belay_engine::{
     annotations::ContainerName,

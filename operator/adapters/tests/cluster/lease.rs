@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use belay_adapters::{
-    Clock,
-    cluster::{Election, LeaseObserver, LeaseSettings, LeaseState, Role},
-};
+use belay_adapters::cluster::{Election, LeaseObserver, LeaseSettings, LeaseState, Role};
+use belay_clock::Clock;
 use belay_testkit::wait;
 use k8s_openapi::api::coordination::v1::Lease;
 

@@ -2,13 +2,11 @@
 //! object that was read.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_adapters::{
-    Clock,
-    cluster::{
-        ErrorClass, PauseKeys, ScaledObject, ScalerReader, WriteResult, WriteScope, WriterSettings,
-    },
+use belay_adapters::cluster::{
+    ErrorClass, PauseKeys, ScaledObject, ScalerReader, WriteResult, WriteScope, WriterSettings,
 };
 use belay_api::annotations::PauseMode;
+use belay_clock::Clock;
 use belay_engine::{
     observed::{ClaimFacts, PauseKey, PauseKind, RefusalCause, Scaler, ScalerFacts},
     pause::PauseClaim,

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_adapters::{
-    Clock,
-    cluster::{PodSelector, PodWatch, WriteResult},
-};
+use belay_adapters::cluster::{PodSelector, PodWatch, WriteResult};
+use belay_clock::Clock;
 use belay_engine::judge::PodFacts;
 use belay_testkit::{
     TestbedError,

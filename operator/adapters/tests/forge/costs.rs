@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
-    Clock,
     egress::{self, Proxy, ProxyLogin},
     forge::{Forge, ForgeClient, ForgeCredential, ForgeSettings, PollResult, WantedReleases},
 };
+use belay_clock::Clock;
 use belay_testkit::{
     github::{GitHub, MakeLatest, Matching, NewRelease, Reply, Rights, Times},
     proxy::EgressProxy,

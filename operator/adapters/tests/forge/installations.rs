@@ -2,12 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::{
-    Clock,
-    forge::{
-        AppKey, Forge, ForgeClient, ForgeCredential, ForgeSettings, ReadFailure, WantedReleases,
-    },
+use belay_adapters::forge::{
+    AppKey, Forge, ForgeClient, ForgeCredential, ForgeSettings, ReadFailure, WantedReleases,
 };
+use belay_clock::Clock;
 use belay_testkit::{
     fault::{Calls, Fault, FaultPlan, Nth, Relay},
     github::{self, GitHub, NewRelease, Rights},

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::{
-    Clock,
-    forge::{ForgeClient, ForgeCredential, ForgeResponse, ForgeSettings, ReadFailure},
+use belay_adapters::forge::{
+    ForgeClient, ForgeCredential, ForgeResponse, ForgeSettings, ReadFailure,
 };
+use belay_clock::Clock;
 use belay_testkit::github::{
     self, GitHub, LimitSettings, Matching, NewRelease, Reply, Rights, Times,
 };

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use belay_adapters::{
-    Clock,
     egress::Proxy,
     forge::{AppKey, ForgeClient, ForgeCredential, ForgeSettings},
     registry::HostPolicy,
 };
 use belay_api::Duration;
+use belay_clock::Clock;
 use reqwest::Url;
 
 use super::{ConfigError, tls};

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use belay_adapters::{
-    Clock,
     egress::Proxy,
     registry::{Cloud, CloudIdentity, HostPolicy, Image, Registry, RegistrySettings},
 };
+use belay_clock::Clock;
 
 use super::{ConfigError, tls::read_certificates};
 use crate::cli::{IdentityKind, RegistryMirror, Run};

@@ -132,7 +132,7 @@ fn certificates_that_cannot_be_used_are_an_error(
         std::fs::write(&path, content).unwrap();
     }
     let config = config(&format!("--github-ca-file {}", path.display())).unwrap();
-    let error = config.forge.build_client(belay_adapters::Clock::system()).unwrap_err();
+    let error = config.forge.build_client(belay_clock::Clock::system()).unwrap_err();
     let error = belay_connect::error_chain(&error);
     assert!(error.contains(problem) && error.contains("ca.crt"), "{error}");
 }

@@ -9,7 +9,8 @@ mod read;
 mod selection;
 
 use anyhow::{Context as _, Result, bail};
-use belay_adapters::{Clock, forge::PollResult};
+use belay_adapters::forge::PollResult;
+use belay_clock::Clock;
 use belay_engine::{annotations::ParsedAnnotations, selection::SourceQuery};
 
 pub use self::print::Explanation;

@@ -2,10 +2,10 @@
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use belay_adapters::{
-    Clock,
     forge::{Forge, LastPoll, PollResult},
     registry::{CredentialResult, HostPolicy, Image, WorkloadCredentials},
 };
+use belay_clock::Clock;
 use belay_engine::{
     observed::{Fact, SourceAnswer},
     selection::{Pin, ReleaseQuery, SourceQuery, TagQuery, Versions},

@@ -3,12 +3,12 @@
 //! Belay pauses a ScaledObject before it applies an image, and resumes it afterwards. Both are only
 //! requests to KEDA. The metrics call one *proven* if KEDA was seen to act on it in time.
 
-use belay_adapters::registry::support::clock::between;
 use belay_api::{
     NamedValue as _,
     conditions::find,
     target::{Note, ProgressingReason, TargetStatus},
 };
+use belay_clock::between;
 use belay_engine::plan::PlannedEvent;
 
 use crate::{key::Key, metrics::PauseProof, operator::Operator, stores::Snapshot};

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use belay_adapters::{
-    cluster::{ErrorClass, RequestError},
-    registry::support::clock::between,
-};
+use belay_adapters::cluster::{ErrorClass, RequestError};
+use belay_clock::between;
 use belay_connect::error_chain;
 use tokio::time::Instant;
 

@@ -6,8 +6,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::{cluster::ErrorClass, registry::support::clock::between};
+use belay_adapters::cluster::ErrorClass;
 use belay_api::limits::{ITEM_MESSAGE, clip};
+use belay_clock::between;
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, Scaler};
 use jiff::SignedDuration;

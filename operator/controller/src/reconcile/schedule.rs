@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use belay_adapters::{cluster::PodWatch, registry::support::clock::between};
+use belay_adapters::cluster::PodWatch;
+use belay_clock::between;
 use belay_engine::{
     observed::{Fact, ImageAnswer},
     plan::{Lookup, Plan},

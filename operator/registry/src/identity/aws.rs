@@ -8,6 +8,7 @@ use aws_sigv4::{
     http_request::{SignableBody, SignableRequest, SigningSettings, sign},
     sign::v4::SigningParams,
 };
+use belay_clock::after;
 use data_encoding::BASE64;
 use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 use jiff::Timestamp;
@@ -19,7 +20,6 @@ use super::{
     client::{TokenClient, no_token, with_form, xml_element},
     error::TokenError,
 };
-use crate::support::clock::after;
 
 const STS: &str = "AWS STS";
 const AGENT: &str = "the EKS Pod Identity agent";

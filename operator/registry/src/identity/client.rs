@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use belay_clock::Clock;
 use belay_connect::Environment;
 use http::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder};
@@ -11,7 +12,7 @@ use serde_json::Value;
 use super::error::TokenError;
 use crate::{
     RegistrySettings,
-    support::{body, clock::Clock, credential_file, egress},
+    support::{body, credential_file, egress},
 };
 
 /// The size limit of a response.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use belay_clock::after;
 use serde::Deserialize;
 
 use super::{Token, client::TokenClient, error::TokenError};
-use crate::support::clock::after;
 
 /// Whether `host` belongs to Artifact Registry or to Container Registry.
 pub(super) fn is_registry(host: &str) -> bool {

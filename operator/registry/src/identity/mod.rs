@@ -16,15 +16,13 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::{after, between};
 use belay_connect::Environment;
 use jiff::Timestamp;
 
 use self::{client::TokenClient, error::TokenError};
 use super::{Image, PullCredential, Registry, RegistrySettings, error::OperatorCredentialError};
-use crate::support::{
-    clock::{after, between},
-    egress::SetupError,
-};
+use crate::support::egress::SetupError;
 
 /// The back-off after a failed exchange starts at the minimum, and doubles up to the maximum.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);

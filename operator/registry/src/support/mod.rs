@@ -2,7 +2,6 @@
 //! for. The operator's other clients use it too.
 
 pub mod body;
-pub mod clock;
 pub mod credential_file;
 pub mod egress;
 pub mod json_object;

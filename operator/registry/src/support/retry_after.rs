@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use belay_clock::between;
 use http::{HeaderMap, header};
 use jiff::Timestamp;
-
-use super::clock::between;
 
 /// The minimum delay. Some registries ask for microseconds.
 pub const MIN_DELAY: Duration = Duration::from_secs(1);

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use belay_registry::{Clock, Registry, RegistryError, RegistrySettings};
+use belay_clock::Clock;
+use belay_registry::{Registry, RegistryError, RegistrySettings};
 use belay_testkit::wait;
 use bytes::Bytes;
 use http::Response;

@@ -3,10 +3,11 @@
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
+use belay_clock::Clock;
 use belay_connect::error_chain;
 use belay_registry::{
-    Clock, Cloud, CloudIdentity, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential,
-    Registry, RegistryError, RegistrySettings, WorkloadCredentials,
+    Cloud, CloudIdentity, DnsLookup, HostPolicy, Image, ImagePresence, PullCredential, Registry,
+    RegistryError, RegistrySettings, WorkloadCredentials,
     support::egress::{Proxy, ProxyLogin},
 };
 use belay_testkit::{

@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use belay_clock::Clock;
 use belay_connect::error_chain;
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -26,12 +27,9 @@ use super::{
     Leadership, Role,
     fields::{duration, holder},
 };
-use crate::{
-    clock::Clock,
-    cluster::{
-        RequestError,
-        send::{ApiSender, describe_operation, json_body, request_builder},
-    },
+use crate::cluster::{
+    RequestError,
+    send::{ApiSender, describe_operation, json_body, request_builder},
 };
 
 /// How often a standby polls the Lease, and the delay before a failed request is retried.

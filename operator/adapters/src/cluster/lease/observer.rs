@@ -8,14 +8,12 @@ use std::{
 };
 
 use belay_api::names::is_dns1123_subdomain;
+use belay_clock::Clock;
 use k8s_openapi::{api::coordination::v1::Lease, jiff::Timestamp};
 use kube::Client;
 
 use super::fields::{duration, holder};
-use crate::{
-    clock::Clock,
-    cluster::send::{ApiSender, REQUEST_TIMEOUT},
-};
+use crate::cluster::send::{ApiSender, REQUEST_TIMEOUT};
 
 /// The duration of a Lease without `leaseDurationSeconds`. Kubernetes' own components use the same.
 const DEFAULT_DURATION: Duration = Duration::from_secs(15);

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use belay_clock::Clock;
 use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth, Verb};
 use http::{Method, Request, Response};
 use kube::{Client, client::Body};
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use tower::{BoxError, Layer as _, service_fn};
 
 use super::{Election, LeaseSettings, Role};
-use crate::Clock;
 
 #[derive(Clone, Default)]
 struct LeaseServer(Arc<Mutex<Value>>);

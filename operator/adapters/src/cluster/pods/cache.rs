@@ -6,6 +6,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use belay_clock::Clock;
 use belay_engine::{
     judge::{KindFacts, PodFacts},
     observed::{Fact, WorkloadFacts},
@@ -16,7 +17,6 @@ use jiff::Timestamp;
 use kube::core::ObjectList;
 
 use super::replica_sets::{self, ReplicaSetFacts};
-use crate::clock::Clock;
 
 /// The cache, shared between the watches and their readers.
 pub(super) struct PodCache {

@@ -8,6 +8,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use belay_clock::Clock;
 use belay_engine::{
     judge::PodFacts,
     observed::{Fact, WorkloadFacts},
@@ -19,7 +20,6 @@ use tokio::task::JoinHandle;
 
 use self::{cache::PodCache, follow::follow};
 use super::{Reader, RequestError};
-use crate::clock::Clock;
 
 /// Identifies the pods of one workload.
 #[derive(Debug, Clone, PartialEq, Eq)]

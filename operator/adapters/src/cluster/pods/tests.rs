@@ -8,6 +8,7 @@ use std::{
     },
 };
 
+use belay_clock::Clock;
 use belay_engine::{
     judge::PodFacts,
     observed::{Fact, WorkloadFacts},
@@ -18,10 +19,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{PodSelector, cache::PodCache, follow::follow};
-use crate::{
-    Clock,
-    cluster::fake::{Scripted, Server},
-};
+use crate::cluster::fake::{Scripted, Server};
 
 fn deployment(image: &str, is_observed: bool) -> WorkloadFacts {
     let deployment = serde_json::from_value(json!({

@@ -1,6 +1,7 @@
 //! Reads a ScaledObject and its HPA from the API server, bypassing the cache.
 
 use belay_api::conditions::ConditionStatus;
+use belay_clock::Clock;
 use belay_engine::observed::{HpaFacts, Scaler, ScalerFacts};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{
@@ -11,12 +12,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{PauseKeys, ScaledObject};
-use crate::{
-    clock::Clock,
-    cluster::{
-        RequestError,
-        send::{ApiSender, REQUEST_TIMEOUT, describe_operation, names_an_object, request_builder},
-    },
+use crate::cluster::{
+    RequestError,
+    send::{ApiSender, REQUEST_TIMEOUT, describe_operation, names_an_object, request_builder},
 };
 
 /// The length to which names and policies are truncated. No valid one is longer.

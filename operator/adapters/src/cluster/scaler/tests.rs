@@ -1,6 +1,7 @@
 //! Tests of reading a ScaledObject and interpreting its annotations.
 
 use belay_api::annotations::PauseMode;
+use belay_clock::Clock;
 use belay_engine::{
     observed::{HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     settings::Settings,
@@ -10,12 +11,9 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{PauseKeys, ScalerReader};
-use crate::{
-    Clock,
-    cluster::{
-        ErrorClass, RequestError,
-        fake::{Scripted, Server},
-    },
+use crate::cluster::{
+    ErrorClass, RequestError,
+    fake::{Scripted, Server},
 };
 
 const OWNER: &str = "belay.dev/pause-owner";

@@ -17,6 +17,7 @@ use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
     annotations::AnnotationKey,
 };
+use belay_clock::Clock;
 use belay_engine::{
     observed::{RefusalCause, WorkloadFacts},
     plan::Step,
@@ -28,7 +29,6 @@ use kube::Client;
 
 use self::apply::ApplyMode;
 use super::{AnalysisRun, PauseKeys, RequestError, ScaledObject, send::ApiSender};
-use crate::clock::Clock;
 
 /// The field managers and annotation keys that the operator writes with.
 #[derive(Debug, Clone)]

@@ -1,6 +1,7 @@
 //! Tests of the requests that write to ScaledObjects.
 
 use belay_api::annotations::PauseMode;
+use belay_clock::Clock;
 use belay_engine::{
     observed::RefusalCause,
     pause::PauseClaim,
@@ -11,12 +12,9 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{WriteResult, WriteScope, Writer, WriterSettings};
-use crate::{
-    Clock,
-    cluster::{
-        ErrorClass, PauseKeys,
-        fake::{RecordedRequest, Scripted, Server},
-    },
+use crate::cluster::{
+    ErrorClass, PauseKeys,
+    fake::{RecordedRequest, Scripted, Server},
 };
 
 const SCALED_OBJECT: &str = "PATCH /apis/keda.sh/v1alpha1/namespaces/shop/scaledobjects/web-scaler";

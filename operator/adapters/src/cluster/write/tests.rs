@@ -10,6 +10,7 @@ use belay_api::{
     rollback::RollbackStatus,
     target::TargetStatus,
 };
+use belay_clock::Clock;
 use belay_engine::{
     annotations::ContainerName,
     observed::{RefusalCause, WorkloadFacts},
@@ -20,12 +21,9 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{WriteResult, WriteScope, Writer, WriterSettings};
-use crate::{
-    Clock,
-    cluster::{
-        ErrorClass,
-        fake::{RecordedRequest, Scripted, Server},
-    },
+use crate::cluster::{
+    ErrorClass,
+    fake::{RecordedRequest, Scripted, Server},
 };
 
 const RELEASES: &str = "/apis/belay.dev/v1alpha1/namespaces/shop/releases";

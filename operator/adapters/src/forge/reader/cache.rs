@@ -2,14 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use belay_clock::between;
 use belay_engine::selection::{ListedVersion, Versions};
 use jiff::Timestamp;
 
 use super::fetched::Fetched;
-use crate::{
-    clock::between,
-    forge::{Page, ReleaseBody, RepoIdentity},
-};
+use crate::forge::{Page, ReleaseBody, RepoIdentity};
 
 /// Whatever is cached is checked with GitHub at least this often, even if nothing has changed.
 const RECHECK_INTERVAL: Duration = Duration::from_hours(1);

@@ -13,8 +13,9 @@ use super::{
 const CHECK: &str = "layers";
 
 /// The crates outside tests/, each with the workspace crates that it may use.
-const LAYERS: [(&str, &[&str]); 13] = [
+const LAYERS: [(&str, &[&str]); 14] = [
     ("belay-api", &[]),
+    ("belay-clock", &[]),
     ("belay-commit", &[]),
     ("belay-connect", &[]),
     ("belay-ownership", &["belay-api"]),
@@ -22,15 +23,23 @@ const LAYERS: [(&str, &[&str]); 13] = [
     ("belay-render-rules", &["belay-api", "belay-ownership", "belay-workload"]),
     ("belay-editor", &["belay-connect", "belay-ownership", "belay-workload", "belay-render-rules"]),
     ("belay-engine", &["belay-api", "belay-ownership", "belay-workload"]),
-    ("belay-registry", &["belay-api", "belay-connect", "belay-engine"]),
+    ("belay-registry", &["belay-api", "belay-clock", "belay-connect", "belay-engine"]),
     (
         "belay-adapters",
-        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-registry"],
+        &[
+            "belay-api",
+            "belay-clock",
+            "belay-connect",
+            "belay-ownership",
+            "belay-engine",
+            "belay-registry",
+        ],
     ),
     (
         "belay-operator",
         &[
             "belay-api",
+            "belay-clock",
             "belay-commit",
             "belay-connect",
             "belay-ownership",

@@ -1,4 +1,6 @@
 //! A replaceable clock, and time arithmetic that cannot overflow.
+//!
+//! This crate is internal. Its items may change in any version.
 
 use std::{fmt, sync::Arc, time::Duration};
 
