@@ -20,7 +20,7 @@ jobs:
       TARGET: web
       # The folder that serves the files of `cargo xtask dist`.
       BELAY_DOWNLOADS: https://downloads.example/belay
-      BELAY_VERSION: 0.7.0
+      BELAY_VERSION: 0.8.0
       # The archives' lines in SHA256SUMS. Kept here, they also reveal a download that was replaced.
       BELAY_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
       PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS

@@ -20,7 +20,7 @@ jobs:
       NAMESPACE: shop
       # The folder that serves the files of `cargo xtask dist`.
       BELAY_DOWNLOADS: https://downloads.example/belay
-      BELAY_VERSION: 0.7.0
+      BELAY_VERSION: 0.8.0
       # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
       PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
     steps:

@@ -5,7 +5,7 @@ deploy:
   variables:
     # The folder that serves the files of `cargo xtask dist`.
     BELAY_DOWNLOADS: https://downloads.example/belay
-    BELAY_VERSION: 0.7.0
+    BELAY_VERSION: 0.8.0
     # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
     BELAY_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
   before_script:

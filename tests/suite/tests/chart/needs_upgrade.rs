@@ -21,7 +21,7 @@ use crate::{
     hosted::{Scope, give_token, values},
 };
 
-const LAST_RELEASE: &str = "13b20721cdf398132b7df7b59497c78a555f7d4d";
+const LAST_RELEASE: &str = "1f345084c9bc9418bf113316ca641c8701c6c2d7";
 
 /// Builds that commit's operator in the cache, and returns the folder of its sources.
 async fn build_last_release() -> Result<PathBuf> {
