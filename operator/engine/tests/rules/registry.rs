@@ -304,6 +304,8 @@ fn the_chat_hears_once_that_the_running_tag_has_moved() {
         events.extend(crate::news::news(&mut case, HOUR));
     }
 
+    // While the registry lacks the tag, the version is also announced as withdrawn.
+    events.retain(|event| event.kind != belay_engine::notification::EventKind::Withdrawn);
     assert_eq!(crate::news::brief(&events), ["TagMoved v1.0.0 -"]);
     let cause = events[0].cause.as_deref().unwrap();
     assert!(cause.starts_with("new pods may run") && cause.contains(&digest('b')), "{cause}");

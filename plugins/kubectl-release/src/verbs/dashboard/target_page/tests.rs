@@ -105,7 +105,8 @@ fn text_from_the_cluster_stays_text() {
 }
 
 #[rstest]
-#[case("Approval", true, &["hold", "deploy", "reject", "approve"])]
+// The banner has these two buttons too.
+#[case("Approval", true, &["hold", "deploy", "reject", "approve", "reject", "approve"])]
 #[case("Window", true, &["hold", "deploy", "reject", "approve-now"])]
 #[case("Blocked", true, &["hold", "deploy", "resume"])]
 #[case("Lower", true, &["hold", "deploy"])]
