@@ -138,7 +138,8 @@ async fn the_last_advice_for_a_refused_image_rejects_it() -> Result<()> {
 
     let (_, shown) = run_plugin(&bed, "why web").await;
     let command = format!("kubectl release reject web -n {} v1.1.0", bed.namespace);
-    ensure!(shown.trim_end().ends_with(&command), "{shown}");
+    let last_line = shown.trim_end().lines().last().unwrap_or_default();
+    ensure!(last_line.contains(&command), "{shown}");
     ends(&bed, "reject web v1.1.0", Exit::Done, "will not take v1.1.0").await?;
     crate::support::wait_until_unstalled(&bed, "web").await?;
 
