@@ -28,6 +28,8 @@ pub struct TargetSummary {
     pub progressing: Option<TrueCondition<ProgressingReason>>,
     /// Whether its namespace is not in `writeNamespaces`, so that Belay deploys and judges nothing.
     pub is_read_only: bool,
+    /// Whether a rollout is under way that Belay did not begin, such as that of a Helm upgrade.
+    pub is_foreign_rollout: bool,
 }
 
 /// The reason and message of a condition that is true.
@@ -69,6 +71,7 @@ impl TargetSummary {
             stalled: stalled.map(TrueCondition::from_condition),
             progressing: progressing.map(TrueCondition::from_condition),
             is_read_only: find_true(conditions, Note::NamespaceNotListed).is_some(),
+            is_foreign_rollout: find_true(conditions, Note::ForeignRollout).is_some(),
         }
     }
 

@@ -58,8 +58,12 @@ fn describe_wait(status: &TargetStatus) -> Option<(Icon, &'static str)> {
 
 /// Says what is going on, in the operator's words if it has any.
 pub(super) fn describe_state(summary: &TargetSummary) -> String {
+    let has_failed = summary.reason == Some(TargetReadyReason::Failed);
     match (&summary.stalled, &summary.progressing) {
         (Some(stalled), _) => stalled.message.clone(),
+        // Belay's own rollout may end a failure. Somebody else's is more likely to have caused it.
+        (None, Some(_)) if summary.is_foreign_rollout && has_failed => summary.message.clone(),
+        (None, Some(progress)) if summary.is_foreign_rollout => progress.message.clone(),
         (None, Some(progress)) if progress.message.is_empty() => describe_progress(progress.reason),
         (None, Some(progress)) => {
             format!("{}: {}", describe_progress(progress.reason), progress.message)
@@ -153,6 +157,33 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+    use crate::facts::summary::TrueCondition;
+
+    #[rstest]
+    #[case::own(TargetReadyReason::Progressing, false, "a rollout is under way: the progress")]
+    #[case::own_repair(TargetReadyReason::Failed, false, "a rollout is under way: the progress")]
+    #[case::foreign(TargetReadyReason::Progressing, true, "the progress")]
+    #[case::foreign_and_failing(TargetReadyReason::Failed, true, "the failure")]
+    fn a_foreign_rollout_hides_no_failure(
+        #[case] reason: TargetReadyReason,
+        #[case] is_foreign_rollout: bool,
+        #[case] shown: &str,
+    ) {
+        let progressing = TrueCondition {
+            reason_text: "Rolling".to_owned(),
+            reason: Some(ProgressingReason::Rolling),
+            message: "the progress".to_owned(),
+        };
+        let summary = TargetSummary {
+            reason: Some(reason),
+            message: "the failure".to_owned(),
+            progressing: Some(progressing),
+            is_foreign_rollout,
+            ..TargetSummary::default()
+        };
+
+        assert_eq!(describe_state(&summary), shown);
+    }
 
     #[rstest]
     #[case(
