@@ -3,9 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{
-    Release, ReleaseTarget, Rollback,
+    NamedValue, Release, ReleaseTarget, Rollback,
     annotations::AnnotationKey,
-    target::{Gate, TargetStatus},
+    conditions::find,
+    target::{Gate, Note, TargetStatus},
 };
 use belay_engine::{
     Timestamp,
@@ -183,6 +184,7 @@ fn through<T: DeserializeOwned + Serialize>(stored: &Value) -> Value {
 #[case::shorter_tag(sample!("6c57226"))]
 #[case::suspect(sample!("13b2072"))]
 #[case::outage_since(sample!("424fa3e"))]
+#[case::piped(sample!("c5f1eeb"))]
 fn no_field_of_an_object_or_an_annotation_is_lost(#[case] sample: Sample) {
     for object in &sample.objects {
         match object["kind"].as_str().unwrap() {
@@ -356,6 +358,22 @@ fn a_stored_outage_after_a_change_is_rolled_back_after_its_first_hour(
 
     case.work(1);
     assert!(case.live().contains(":4.2.0"), "{}", case.live());
+}
+
+/// The chat hears of an outage when its note appears, so a new note would repeat the alarm.
+#[test]
+fn a_stored_outage_keeps_its_note() {
+    let mut case = sample!("c5f1eeb").case("till");
+    case.settings.image_check_skip = true;
+    let outage_since = |case: &mut Case| {
+        let note = find(&case.status().conditions, Note::Outage.as_str());
+        note.unwrap().last_transition_time.clone()
+    };
+    let stored = outage_since(&mut case);
+
+    assert_eq!(applies(&case.work(HOUR)), []);
+
+    assert_eq!(outage_since(&mut case), stored);
 }
 
 #[test]
