@@ -331,13 +331,22 @@ impl World {
             let is_live = deployment.containers.iter().all(|container| {
                 let name = container.name.to_string();
                 let image = new.images.iter().find(|image| image.container == name);
-                image.is_some_and(|image| image.stored.as_ref() == Some(&container.image))
+                match image {
+                    Some(image) => image.stored.as_ref() == Some(&container.image),
+                    // A person has moved only the first container away from the mirror.
+                    None => host_of(&container.image) != host_of(&deployment.containers[0].image),
+                }
             });
             let is_rolled_out = deployment.observed_generation >= deployment.generation
                 && deployment.replicas == deployment.updated
                 && deployment.available != 0;
             if !is_live || !(is_rolled_out || deployment.kind == WorkloadKind::CronJob) {
-                return Err("healthy without evidence".to_owned());
+                let live: Vec<_> =
+                    deployment.containers.iter().map(|container| &container.image).collect();
+                return Err(format!(
+                    "healthy without evidence: {live:?} runs, the Release has {:?}",
+                    new.images
+                ));
             }
         }
         Ok(())
@@ -412,4 +421,8 @@ impl World {
             _ => Ok(()),
         }
     }
+}
+
+fn host_of(image: &str) -> Option<&str> {
+    image.split('/').next()
 }
