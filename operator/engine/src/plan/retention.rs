@@ -122,7 +122,7 @@ fn was_tried(target: &Target<'_>, release: &Release) -> bool {
 fn rollback_destinations<'a>(
     target: &Target<'a>,
     lineage: &[&'a Release],
-) -> [Option<&'a Release>; 3] {
+) -> [Option<&'a Release>; 4] {
     let destination = target.active_or_last().and_then(|from| target.first_destination(from));
     let last_proven = lineage.iter().copied().rfind(|release| is_proven(release));
 
@@ -132,7 +132,10 @@ fn rollback_destinations<'a>(
     let without_group =
         earlier.filter(|release| is_proven(release) && !target.is_blocked(release)).last();
 
-    [destination, last_proven, without_group]
+    // Undoing a Helm upgrade must not leave the earlier version without its way back.
+    let after_undo = target.replaced_by_accepted().and_then(|from| target.first_destination(from));
+
+    [destination, last_proven, without_group, after_undo]
 }
 
 /// Whether a rule other than a rollback still reads this Release.

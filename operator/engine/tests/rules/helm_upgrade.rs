@@ -6,7 +6,7 @@ use rstest::rstest;
 
 use crate::{
     act::applies,
-    case::{Case, DAY, HOUR, at, digest, image},
+    case::{Case, DAY, HOUR, at, digest, image, name_of},
 };
 
 use self::Event::{Accept, Helm, Replace, Strip, Update, Upgrade, Wait};
@@ -115,6 +115,24 @@ fn undoing_an_upgrade_leaves_the_version_that_ran_before_it(
         let blocks: Vec<_> = case.status().blocked.iter().map(|block| block.from.clone()).collect();
         assert_eq!(blocks, Vec::from_iter(blocked));
     }
+}
+
+/// 1.0.0 is where a rollback from 1.1.0 would go. It is over the limit once 2.0.0 runs.
+#[rstest]
+#[case::the_upgrade_can_be_undone(&[], true)]
+#[case::after_the_next_upgrade(&[Upgrade(""), Helm("2.0.0")], false)]
+fn an_accepted_image_does_not_cost_the_earlier_version_its_way_back(
+    #[case] later: &[Event],
+    #[case] is_kept: bool,
+) {
+    let mut case = Case::moved(120, Some(60));
+    case.limit_releases("2");
+
+    play(&mut case, &[Accept("2.0.0"), Helm("2.0.0"), Wait(HOUR)]);
+    play(&mut case, later);
+
+    let oldest = Some(name_of("v1.0.0"));
+    assert_eq!(case.releases().iter().any(|release| release.metadata.name == oldest), is_kept);
 }
 
 /// Belay has deployed 1.1.0 with or without a digest, and an upgrade moves it to `repository`.

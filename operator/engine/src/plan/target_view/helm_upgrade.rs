@@ -164,6 +164,12 @@ impl<'a> Target<'a> {
         self.ran_before_upgrade(mark, mark.time()).filter(|kept| !self.history.is_active(kept))
     }
 
+    /// The Release that would run again if Helm undid the upgrade whose accepted image is running.
+    pub(crate) fn replaced_by_accepted(&self) -> Option<&'a Release> {
+        let mark = self.upgrade_mark().filter(|mark| self.runs_accepted(mark))?;
+        self.ran_before_upgrade(mark, mark.time())
+    }
+
     /// The image that ran before the last upgrade, if that upgrade only moved it to the registry of
     /// `accepted`, and Helm has undone that.
     ///
