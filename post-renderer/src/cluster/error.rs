@@ -82,8 +82,8 @@ impl Cluster {
             None => error_chain(error),
         };
         self.server_error(&format!(
-            "cannot be reached: {why}; check the cluster; `--offline`, for `helm template` and \
-             client dry runs, contacts none"
+            "cannot be reached: {why}; check the cluster, or add `--offline` if the output will \
+             not be applied"
         ))
     }
 
