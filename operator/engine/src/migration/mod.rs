@@ -77,6 +77,8 @@ pub enum MigrationStep {
     Overdue(String),
     /// Somebody must correct something first.
     CannotStart(Message),
+    /// The API server has refused to create or start the Job, with this answer.
+    Refused(String),
 }
 
 /// A decision, and the read that keeps it current.
@@ -310,7 +312,9 @@ impl Migration<'_> {
 
         // A problem that needs a person will not clear within seconds, so it is read less often.
         let due = match next {
-            MigrationStep::CannotStart(_) | MigrationStep::Overdue(_) => {
+            MigrationStep::CannotStart(_)
+            | MigrationStep::Refused(_)
+            | MigrationStep::Overdue(_) => {
                 time::after(answer.read_time(), self.settings.timings.attempt_delay)
             }
             _ => time::after_signed(answer.read_time(), POLL_INTERVAL),
@@ -359,8 +363,7 @@ impl Migration<'_> {
             && job == write.job()
             && self.now < time::after(*at, self.settings.timings.attempt_delay)
         {
-            let message = format!("the migration's Job {job} is refused: {message}");
-            return MigrationStep::CannotStart(message.into());
+            return MigrationStep::Refused(message.clone());
         }
         MigrationStep::Write(write)
     }

@@ -7,7 +7,7 @@ use belay_engine::{
     annotations::LiveContainer,
     migration::{
         EarlierPod, JobFacts, JobState, JobWrite, MigrationFacts, MigrationObjects, MigrationQuery,
-        MigrationTemplate, PodState,
+        MigrationTemplate, PodState, RefusedJob,
     },
     observed::{Fact, ImageAnswer, RefusalCause},
     plan::Step,
@@ -25,6 +25,8 @@ pub(crate) struct Jobs {
     earlier: Option<EarlierPod>,
     /// The image of a second container that the template names.
     pub(crate) own_image: Option<&'static str>,
+    /// The answer with which the API server refuses every write to a Job.
+    refusal: Option<&'static str>,
 }
 
 impl Jobs {
@@ -62,6 +64,13 @@ impl Case {
 
     pub(crate) fn write_job(&mut self, write: &JobWrite) {
         self.observed.automation.migration.answer = None;
+        if let Some(refusal) = self.jobs.refusal {
+            let job = write.job().to_owned();
+            let refused = RefusedJob { job, message: refusal.to_owned(), at: at(self.now) };
+            self.observed.automation.migration.refused_write = Some(refused);
+            return;
+        }
+
         let new = JobFacts {
             uid: self.version.to_string(),
             is_owned_by_release: true,
@@ -233,6 +242,30 @@ fn the_next_migration_waits_for_the_pod_of_a_deleted_job() {
     case.jobs.earlier = None;
     case.work(20);
     assert_eq!((case.jobs.starts, case.stalled()), (2, None));
+}
+
+#[rstest]
+#[case::a_webhook("admission webhook \"signatures\" denied the request: unsigned", true)]
+#[case::rbac("jobs.batch \"j\" is forbidden: User \"belay\" cannot create resource", false)]
+#[case::own_policy(
+    "jobs.batch \"j\" is forbidden: ValidatingAdmissionPolicy 'belay.belay-operator.jobs' with",
+    false
+)]
+fn a_note_says_if_somebody_elses_policy_refuses_the_job(
+    #[case] refusal: &'static str,
+    #[case] has_note: bool,
+) {
+    let mut case = Case::with_migration();
+    case.jobs.refusal = Some(refusal);
+    case.work(100);
+    assert_eq!(case.stalled().as_deref(), Some("MigrationCannotStart"));
+    assert!(case.message("Stalled").ends_with(refusal));
+    assert_eq!(case.reason("JobRefusedByAdmission").is_some(), has_note);
+
+    case.jobs.refusal = None;
+    case.work(20);
+    assert_eq!((case.jobs.starts, case.stalled()), (1, None));
+    assert_eq!(case.reason("JobRefusedByAdmission"), None);
 }
 
 #[test]

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use belay_api::target::{StalledReason, TargetStatus};
-use belay_engine::notes::is_refused_by_rbac_or_belay;
+use belay_api::target::{Note, StalledReason, TargetStatus};
+use belay_engine::notes::{has_note, is_refused_by_rbac_or_belay};
 use tokio::time::Instant;
 
 use super::summary::TargetSummary;
@@ -14,11 +14,17 @@ use super::summary::TargetSummary;
 /// For how long a wait goes on after it has first seen such a refusal.
 const REFUSAL_GRACE: Duration = Duration::from_mins(2);
 
-/// Whether an admission policy refuses the target's update. A refusal by RBAC or by Belay's own
-/// rules does not count, because it ends only if a person acts.
+/// Whether an admission policy refuses the target's update, or the Job of its migration. A refusal
+/// by RBAC or by Belay's own rules does not count, because it ends only if a person acts.
 pub fn is_refused_by_policy(status: &TargetStatus) -> bool {
     let stall = TargetSummary::from_status(Some(status)).stalled.and_then(|stall| stall.reason);
-    stall == Some(StalledReason::ApplyRefused) && !is_refused_by_rbac_or_belay(status)
+    match stall {
+        Some(StalledReason::ApplyRefused) => !is_refused_by_rbac_or_belay(status),
+        Some(StalledReason::MigrationCannotStart) => {
+            has_note(&status.conditions, Note::JobRefusedByAdmission)
+        }
+        _ => false,
+    }
 }
 
 /// Remembers when a wait first saw a policy's refusal. The stall's own time does not count,
@@ -48,6 +54,8 @@ mod tests {
     #[case::rbac("ApplyRefused", "", Some("PermissionMissing"), false)]
     #[case::belays_own_rule("ApplyRefused", "", Some("RefusedByBelay"), false)]
     #[case::rbac_under_an_operator_without_notes("ApplyRefused", LACKS_PERMISSION, None, false)]
+    #[case::a_policy_for_jobs("MigrationCannotStart", "", Some("JobRefusedByAdmission"), true)]
+    #[case::no_template_for_the_job("MigrationCannotStart", "", None, false)]
     #[case::another_stall("FieldConflict", "", None, false)]
     fn only_a_policys_refusal_may_end_by_itself(
         #[case] stall: &str,

@@ -18,7 +18,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::support::{
-    polls, roll, stalled, traced, wait_for_event, wait_for_release, wait_for_target, wired,
+    kubectl, polls, roll, stalled, traced, wait_for_event, wait_for_release, wait_for_target, wired,
 };
 
 /// The host that admission writes into images.
@@ -27,31 +27,16 @@ const MIRROR: &str = "mirror.example";
 const POLICY: &str = "ValidatingAdmissionPolicy";
 const BINDING: &str = "ValidatingAdmissionPolicyBinding";
 
-/// A policy for the Deployments of a bed's namespace. It outlives the bed, but affects no other
-/// namespace.
+/// A policy for a bed's namespace. It outlives the bed, but affects no other namespace.
 pub(crate) struct Policy<'b> {
     bed: &'b Bed,
     name: String,
 }
 
 impl<'b> Policy<'b> {
-    /// Creates it, and waits until it refuses the image `probe`.
-    pub(crate) async fn create(bed: &'b Bed, mut spec: Value, probe: &str) -> Result<Self> {
-        let policy = Self { bed, name: format!("test-{}", bed.namespace) };
-        spec["failurePolicy"] = json!("Fail");
-        spec["matchConstraints"] = json!({ "resourceRules": [{
-            "apiGroups": ["apps"], "apiVersions": ["v1"],
-            "operations": ["CREATE", "UPDATE"], "resources": ["deployments"],
-        }]});
-        policy.apply(POLICY, &spec).await?;
-        let binding = json!({
-            "validationActions": ["Deny"],
-            "policyName": policy.name,
-            "matchResources": { "namespaceSelector": {
-                "matchLabels": { "kubernetes.io/metadata.name": bed.namespace },
-            }},
-        });
-        policy.apply(BINDING, &binding).await?;
+    /// Creates one for Deployments, and waits until it refuses the image `probe`.
+    pub(crate) async fn create(bed: &'b Bed, spec: Value, probe: &str) -> Result<Self> {
+        let policy = Self::bind(bed, spec, "apps", "deployments").await?;
         bed.wait("the policy to be in force", || async {
             let containers = json!([{ "name": "app", "image": probe }]);
             let patch = json!({ "spec": { "template": { "spec": { "containers": containers } } } });
@@ -61,6 +46,38 @@ impl<'b> Policy<'b> {
             Ok(())
         })
         .await?;
+        Ok(policy)
+    }
+
+    /// Creates one for Jobs, and waits until it refuses the image `probe`.
+    pub(crate) async fn for_jobs(bed: &'b Bed, spec: Value, probe: &str) -> Result<Self> {
+        let policy = Self::bind(bed, spec, "batch", "jobs").await?;
+        let create = ["create", "job", "probe", "--image", probe, "--dry-run=server"];
+        bed.wait("the policy to be in force", || async {
+            ensure!(kubectl(bed, &create).await.is_err(), "not yet");
+            Ok(())
+        })
+        .await?;
+        Ok(policy)
+    }
+
+    async fn bind(bed: &'b Bed, mut spec: Value, group: &str, resource: &str) -> Result<Self> {
+        let policy = Self { bed, name: format!("test-{}", bed.namespace) };
+        spec["failurePolicy"] = json!("Fail");
+        spec["matchConstraints"] = json!({ "resourceRules": [{
+            "apiGroups": [group], "apiVersions": ["v1"],
+            "operations": ["CREATE", "UPDATE"], "resources": [resource],
+        }]});
+        policy.apply(POLICY, &spec).await?;
+
+        let binding = json!({
+            "validationActions": ["Deny"],
+            "policyName": policy.name,
+            "matchResources": { "namespaceSelector": {
+                "matchLabels": { "kubernetes.io/metadata.name": bed.namespace },
+            }},
+        });
+        policy.apply(BINDING, &binding).await?;
         Ok(policy)
     }
 

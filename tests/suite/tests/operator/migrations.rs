@@ -76,10 +76,12 @@ mod exhaustive {
     use belay_api::conditions::find;
     use belay_testkit::webhook::Webhook;
     use kube::api::DeleteParams;
+    use kubectl_release::Exit;
 
     use super::*;
     use crate::{
         admission::Policy,
+        pipelines::run_plugin,
         support::{kubectl, wait_for_target},
     };
 
@@ -222,6 +224,36 @@ mod exhaustive {
         .await?;
         bed.release("v1.1.0").await?;
         stalled(&bed, "MigrationCannotStart", words).await?;
+        operator.stop().await
+    }
+
+    /// The migration has an image of its own, which CI signs last. The commands name `web`, which
+    /// learns of the refusal from `api`.
+    #[tokio::test]
+    async fn both_waits_outlast_a_policy_that_refuses_only_the_job() -> Result<()> {
+        let bed = Bed::new("unsigned-job").await?;
+        template(&bed, "tool:1", |job| job).await?;
+        let operator = group(&bed, "helm").await?;
+        let rule = "object.spec.template.spec.containers.all(c, c.image != 'tool:1')";
+        let spec = json!({ "validations": [{ "expression": rule, "message": "it is unsigned" }] });
+        let policy = Policy::for_jobs(&bed, spec, "tool:1").await?;
+        bed.release("v1.1.0").await?;
+        stalled(&bed, "MigrationCannotStart", "it is unsigned").await?;
+
+        let status = "status web --until ready --for v1.1.0 --timeout";
+        let deploy = "deploy web v1.1.0 --yes --wait";
+        for words in [format!("{status} 1s"), format!("{deploy}=5s")] {
+            let (exit, shown) = run_plugin(&bed, &words).await;
+            ensure!(exit == Exit::Bad && shown.contains("keeps trying"), "{exit:?}\n{shown}");
+        }
+
+        policy.remove().await?;
+        let status = format!("{status} 5m");
+        let ended = tokio::join!(run_plugin(&bed, &status), run_plugin(&bed, deploy));
+        for (exit, shown) in [ended.0, ended.1] {
+            ensure!(exit == Exit::Done, "{exit:?}\n{shown}");
+        }
+        assert_eq!(jobs(&bed).await?.len(), 1);
         operator.stop().await
     }
 

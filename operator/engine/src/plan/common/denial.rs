@@ -21,13 +21,23 @@ pub(crate) fn describe(refusal: &str, instance: &str) -> (Stall, Message) {
         return (Stall::PermissionMissing, format!("{LACKS_PERMISSION}: {refusal}").into());
     }
 
-    let is_own = refusing_policy(refusal).is_some_and(|name| own_policy(name, instance).is_some());
+    let is_own = is_from_own_policy(refusal, instance);
     let stall = if is_own { Stall::RefusedByBelay } else { Stall::ApplyRefused };
     let message = match Allowance::parse(refusal, instance) {
         Some(allowance) => Message::with_command(allowance.cause, allowance.command()),
         None => format!("the API server refuses the update: {refusal}").into(),
     };
     (stall, message)
+}
+
+/// The stall for a refusal of a migration's Job. Somebody else's policy may accept the Job as soon
+/// as CI has signed its image, so the commands that wait must be able to recognise that case.
+pub(crate) fn stall_for_job(refusal: &str, instance: &str) -> Stall {
+    if is_from_rbac(refusal) || is_from_own_policy(refusal, instance) {
+        Stall::MigrationCannotStart
+    } else {
+        Stall::JobRefusedByAdmission
+    }
 }
 
 /// What the chart's policy must allow before it accepts the update.
@@ -82,6 +92,10 @@ fn why_forbidden(refusal: &str) -> Option<&str> {
 pub(crate) fn is_from_rbac(refusal: &str) -> bool {
     why_forbidden(refusal)
         .is_some_and(|why| why.starts_with("User \"") && why.contains("\" cannot "))
+}
+
+fn is_from_own_policy(refusal: &str, instance: &str) -> bool {
+    refusing_policy(refusal).is_some_and(|name| own_policy(name, instance).is_some())
 }
 
 /// The name of the admission policy that has refused: `ValidatingAdmissionPolicy 'NAME' with …`.

@@ -34,6 +34,8 @@ pub(crate) enum Stall {
     // The next update could not start.
     GitOpsOwnsImage,
     GroupMismatch,
+    /// Somebody else's admission policy or webhook refuses the migration's Job.
+    JobRefusedByAdmission,
     MigrationCannotStart,
     MigrationOverdue,
     MigrationFailed,
@@ -48,13 +50,14 @@ pub(crate) enum Stall {
 
 impl Stall {
     /// The stalls that a plan can detect only while the source can be read.
-    pub(crate) const NEEDING_SOURCE: [Self; 11] = [
+    pub(crate) const NEEDING_SOURCE: [Self; 12] = [
         Self::PermissionMissing,
         Self::RefusedByBelay,
         Self::ApplyRefused,
         Self::FieldConflict,
         Self::RepositoryDiffers,
         Self::ReleaseNameTaken,
+        Self::JobRefusedByAdmission,
         Self::MigrationCannotStart,
         Self::RepositoryReplaced,
         Self::CannotCompare,
@@ -71,6 +74,7 @@ impl Stall {
         match self {
             Self::PermissionMissing => Some(Note::PermissionMissing),
             Self::RefusedByBelay => Some(Note::RefusedByBelay),
+            Self::JobRefusedByAdmission => Some(Note::JobRefusedByAdmission),
             _ => None,
         }
     }
@@ -96,7 +100,9 @@ impl Stall {
             Self::RollbackFailed => StalledReason::RollbackFailed,
             Self::Withdrawn => StalledReason::Withdrawn,
             Self::GroupMismatch => StalledReason::GroupMismatch,
-            Self::MigrationCannotStart => StalledReason::MigrationCannotStart,
+            Self::JobRefusedByAdmission | Self::MigrationCannotStart => {
+                StalledReason::MigrationCannotStart
+            }
             Self::MigrationOverdue => StalledReason::MigrationOverdue,
             Self::MigrationFailed => StalledReason::MigrationFailed,
             Self::RepositoryReplaced => StalledReason::RepositoryReplaced,

@@ -15,6 +15,7 @@ use belay_api::{
 pub(super) use self::report::report;
 use super::{
     Lookup, Precondition, StageOutcome, Step,
+    common::denial,
     findings::{ClosedGate, Findings, Progress, Stall},
     group,
     target_view::Target,
@@ -258,11 +259,16 @@ fn report_wait(release: &Release, decision: &MigrationDecision, findings: &mut F
     let message = match &decision.next {
         MigrationStep::Wait(message) | MigrationStep::Overdue(message) => message.clone(),
         MigrationStep::CannotStart(message) => message.to_string(),
+        MigrationStep::Refused(refusal) => describe_refusal(&decision.query.job, refusal),
         MigrationStep::Read | MigrationStep::Write(_) | MigrationStep::Store(_) => {
             format!("waiting for the migration's Job {}", decision.query.job)
         }
     };
     findings.stop_at_gate(tag(release), ClosedGate::new(Gate::WaitingForMigration, message));
+}
+
+fn describe_refusal(job: &str, refusal: &str) -> String {
+    format!("the migration's Job {job} is refused: {refusal}")
 }
 
 /// Turns a decision about a migration into a write or a report.
@@ -276,7 +282,7 @@ fn carry_out(
     if target.operator.migrations {
         match decision.read_at {
             Some(time) => findings.wake(time),
-            None => findings.look_up(Lookup::Migration(decision.query)),
+            None => findings.look_up(Lookup::Migration(decision.query.clone())),
         }
     }
 
@@ -295,6 +301,10 @@ fn carry_out(
         MigrationStep::Wait(message) => findings.show_progress(Progress::Migrating, message),
         MigrationStep::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
         MigrationStep::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
+        MigrationStep::Refused(refusal) => {
+            let stall = denial::stall_for_job(&refusal, &target.operator.instance);
+            findings.stall(stall, describe_refusal(&decision.query.job, &refusal));
+        }
     }
     StageOutcome::Idle
 }

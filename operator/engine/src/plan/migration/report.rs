@@ -144,7 +144,8 @@ fn is_ahead(target: &Target<'_>, migration: &RecordedMigration<'_>) -> bool {
 /// Copies a migration's state from the status of the member that runs it, because only that member
 /// reads the Job.
 fn copy_status(peer: &Member<'_>, findings: &mut Findings) {
-    let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
+    let stalls =
+        [Stall::JobRefusedByAdmission, Stall::MigrationCannotStart, Stall::MigrationOverdue];
     if let Some((stall, message)) = peer.conditions.stalled_by(&stalls) {
         findings.stall(stall, message);
     }

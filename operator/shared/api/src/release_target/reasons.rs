@@ -325,6 +325,8 @@ named_values! {
         /// The target is stalled because one of Belay's own rules refuses the update, such as an
         /// admission policy of its chart.
         RefusedByBelay = "RefusedByBelay" => [Why],
+        /// The migration cannot start because the cluster's admission control refuses its Job.
+        JobRefusedByAdmission = "JobRefusedByAdmission" => [Why],
         /// The target is stalled because the proxy refuses the operator's password.
         ProxyRefusesPassword = "ProxyRefusesPassword" => [Why],
         /// The source cannot be read, and this note's message is the repository and the time of its

@@ -19,9 +19,10 @@ const GOOD_TO_KNOW: [Note; 6] = [
 
 /// The notes that appear as the cause, as a next step, as a problem of the setup, or beside the
 /// source.
-const SHOWN_ELSEWHERE: [Note; 17] = [
+const SHOWN_ELSEWHERE: [Note; 18] = [
     Note::ContainerExits,
     Note::ForeignRollout,
+    Note::JobRefusedByAdmission,
     Note::NextCommand,
     Note::NextReleaseUnclear,
     Note::OnlyEndedPods,
