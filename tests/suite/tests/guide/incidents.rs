@@ -182,6 +182,7 @@ $ kubectl rollout status deployment/web --timeout=1m && runs 1.0.1",
     },
     Incident {
         name: "stateful-one",
+        // If a pod of the same name appears at once, `kubectl delete` can wait for that one to go.
         chart: STATEFUL_SET,
         target: "statefulset.web",
         session: "\
@@ -200,7 +201,7 @@ $ kubectl release why statefulset.web
   … ago  annotation testbed/fate added
 …
 Next:   kubectl delete pod web-0 -n shop
-$ kubectl delete pod web-0 -n shop && runs 1.0.1 statefulset.web",
+$ kubectl delete pod web-0 -n shop --wait=false && runs 1.0.1 statefulset.web",
     },
     Incident {
         name: "stateful-three",
@@ -215,7 +216,7 @@ $ kubectl release why statefulset.web
 …delete it unless it is only slow to start
 …
 Next:   kubectl delete pod web-2 -n shop
-$ kubectl delete pod web-2 -n shop && runs 1.0.1 statefulset.web",
+$ kubectl delete pod web-2 -n shop --wait=false && runs 1.0.1 statefulset.web",
     },
 ];
 
