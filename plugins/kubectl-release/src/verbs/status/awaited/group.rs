@@ -9,13 +9,13 @@ use belay_api::{
     AnnotationPrefix, Release,
     target::{Gate, StalledReason, TargetStatus},
 };
-use belay_engine::history::{self, is_same_tag};
+use belay_engine::history::{self, is_same_tag, must_roll_back};
 use kube::ResourceExt as _;
 use tokio::time::Instant;
 
 use super::{AwaitedVersion, Reading, WaitProgress, describe_refusal_at};
 use crate::facts::{
-    arrival::{Arrival, WorkloadState},
+    arrival::{Arrival, WorkloadState, describe_failure},
     obstacle::TroubledPod,
     snapshot::Snapshot,
     summary::TargetSummary,
@@ -70,6 +70,17 @@ impl<'a> OtherMembers<'a> {
                 members.map(|member| OtherMember::from_snapshot(member, prefix)).collect();
         }
         others
+    }
+
+    /// Names a member on which the version of `release` has failed. The rest of the group can be
+    /// rolled back before that member's status shows the block, but its Release has the verdict.
+    pub(super) fn describe_failure_of(&self, release: &Release) -> Option<String> {
+        self.read.iter().find_map(|member| {
+            let failed = member.reading.as_ref()?.releases.iter().find(|other| {
+                is_same_tag(history::tag(other), history::tag(release)) && must_roll_back(other)
+            })?;
+            Some(on_member(&format!("failed: {}", describe_failure(failed)), member.name))
+        })
     }
 }
 

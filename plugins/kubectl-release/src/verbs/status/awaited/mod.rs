@@ -333,7 +333,7 @@ impl AwaitedVersion {
             self.was_seen = true;
             self.judge_running(target, active, !others.read.is_empty())
         } else {
-            self.judge_absence(target, release, &running, progress)
+            self.judge_absence(target, others, release, &running, progress)
         };
 
         if matches!(own, Arrival::Failed(_)) {
@@ -366,6 +366,7 @@ impl AwaitedVersion {
     fn judge_absence(
         &mut self,
         target: &Reading<'_>,
+        others: &OtherMembers<'_>,
         release: Option<&Release>,
         running: &str,
         progress: WaitProgress,
@@ -400,10 +401,12 @@ impl AwaitedVersion {
         };
 
         match replacement {
+            Replacement::Certain if release.is_some_and(must_roll_back) => {
+                Arrival::Failed(format!("failed; {running} runs"))
+            }
             Replacement::Certain => {
-                let fate =
-                    if release.is_some_and(must_roll_back) { "failed" } else { "was replaced" };
-                Arrival::Failed(format!("{fate}; {running} runs"))
+                let in_group = release.and_then(|release| others.describe_failure_of(release));
+                Arrival::Failed(in_group.unwrap_or_else(|| format!("was replaced; {running} runs")))
             }
             Replacement::Suspected(other) if !is_coming && progress.has_polled(release) => {
                 let doubt = if release.is_some() { "" } else { ", or has not reached the source" };

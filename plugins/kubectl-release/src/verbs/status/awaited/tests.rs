@@ -235,6 +235,48 @@ fn a_version_must_arrive_on_every_member(
 }
 
 #[rstest]
+#[case::failed("Failed", "failed: it crashes (on worker, a member of its group)")]
+#[case::healthy("Healthy", "was replaced; 1.0.0 runs")]
+fn a_members_release_explains_a_rollback_before_its_status_does(
+    #[case] verdict_on_worker: &str,
+    #[case] expected: &str,
+) {
+    let release = |verdict: &str| -> Release {
+        let revision = json!({ "name": "application", "id": "1.1.0" });
+        let run = json!({
+            "ordinal": 1, "startTime": "2026-01-01T00:00:00Z",
+            "verdict": verdict, "message": "it crashes",
+        });
+        let release = json!({
+            "metadata": {}, "config": { "targetName": "web", "revisions": [revision] },
+            "status": { "activations": [run] },
+        });
+        serde_json::from_value(release).unwrap()
+    };
+    let (on_web, on_worker) = (release("Healthy"), release(verdict_on_worker));
+    let (web, worker) = (status("1.0.0 Progressing:RollingBack"), status("1.1.0 Progressing"));
+
+    let target = Reading { releases: vec![&on_web], ..reading(&web) };
+    let member = OtherMember {
+        name: "worker",
+        reading: Some(Reading { releases: vec![&on_worker], ..reading(&worker) }),
+        is_cron_job: false,
+        state: String::new(),
+    };
+    let others = OtherMembers { read: vec![member], ..OtherMembers::default() };
+    let progress = WaitProgress {
+        now: Instant::now(),
+        elapsed: Duration::ZERO,
+        poll_interval: DEFAULT_POLL_INTERVAL,
+        deadline: Deadline::Ahead,
+    };
+    let mut awaited =
+        AwaitedVersion { text: "1.1.0".to_owned(), was_seen: true, ..AwaitedVersion::default() };
+
+    assert_eq!(awaited.judge(&target, &others, progress), Arrival::Failed(expected.to_owned()));
+}
+
+#[rstest]
 #[case::ends_in_time(", =".repeat(11) + ", 1.1.0 Ready", Deadline::Ahead, Some(true))]
 #[case::lasts(", =".repeat(12), Deadline::Ahead, Some(false))]
 #[case::the_timeout_comes_first(", =".to_owned(), Deadline::Passed, Some(false))]
