@@ -128,11 +128,16 @@ fn plan_target(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan
         return plan;
     }
 
+    // A copy of a status waits until the target has its turn. The template must not wait behind it,
+    // because whichever template is there when it is first saved counts as the healthy one.
+    let yields_to_template =
+        save_template.is_some() && matches!(plan.idle_step, Some(Step::SaveStatus { .. }));
+
     // These are idle steps, so that their failure delays neither the status nor a Rollback.
     let idle_step = delete_pod
         .or_else(|| deploy::end_earlier_hold(&target))
         .or_else(|| update_annotations(&target, &plan))
-        .or(plan.idle_step)
+        .or(plan.idle_step.filter(|_| !yields_to_template))
         .or_else(|| hold_log::next_write(&target))
         .or(save_template);
     Plan { idle_step, ..plan }

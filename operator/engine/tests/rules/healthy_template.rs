@@ -5,6 +5,7 @@ use belay_engine::{
     advice::UNDO_CHANGE,
     notification::{Event, EventKind},
     observed::Fact,
+    plan::Step,
 };
 use rstest::rstest;
 use serde_json::{from_value, json};
@@ -271,6 +272,23 @@ fn only_an_outage_of_its_own_pods_counts_against_a_version(
     assert!(is_unavailable(release));
     assert_eq!(has_lost_availability(release.status.as_ref().unwrap()), counts);
     assert_eq!(was_crashing(release), counts);
+}
+
+/// On a busy operator, a target can wait long for its turn to copy a status.
+#[test]
+fn the_template_is_saved_before_any_copy_of_a_status() {
+    let mut case = installed();
+    case.publish("v1.2.0");
+    case.work(HOUR);
+
+    let mut steps = Vec::new();
+    while let Some(step) = case.plan().idle_step {
+        case.act(&step);
+        steps.push(step);
+    }
+    let template = steps.iter().position(|step| matches!(step, Step::Annotate { .. }));
+    let copy = steps.iter().position(|step| matches!(step, Step::SaveStatus { .. }));
+    assert!(template.is_some() && template < copy, "{steps:?}");
 }
 
 /// Belay 0.6 has included restarts in its hash, which therefore matches nothing today.

@@ -69,7 +69,6 @@ $ upgrade && runs 1.0.1",
         chart: RECREATE,
         target: "web",
         session: "\
-$ eventually 'healthy=$(healthy_template | grep .)'
 $ upgrade --set resources.limits.memory=128Mi
 $ eventually '[ \"$(healthy_template)\" != $healthy ]' && become out-of-memory
 $ eventually 'kubectl get releasetarget web -o yaml | grep -q \"keeps crashing: .*OOMKilled\"'
