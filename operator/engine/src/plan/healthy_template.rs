@@ -35,6 +35,12 @@ fn present_hash(target: &Target<'_>) -> Option<String> {
     Some(Signature::of(workload.template_hash.as_ref()?, other_images).as_str().to_owned())
 }
 
+/// The annotation for the first run of a Release, if that run has the present template.
+pub(super) fn first_annotation(target: &Target<'_>, ordinal: i64) -> Option<String> {
+    let hash = present_hash(target)?;
+    serde_json::to_string(&HealthyTemplate { hash, ordinal, ..HealthyTemplate::default() }).ok()
+}
+
 /// Returns `None` if the annotation is missing or damaged.
 fn stored(target: &Target<'_>, release: &Release) -> Option<HealthyTemplate> {
     serde_json::from_str(target.history.annotation(release, AnnotationKey::HealthyTemplate)?).ok()

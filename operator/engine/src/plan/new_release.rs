@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, findings::Findings, target_view::Target};
+use super::{Step, findings::Findings, healthy_template, target_view::Target};
 use crate::{
     deploy::Chosen,
     digests::Digests,
@@ -120,6 +120,14 @@ fn initial_annotations(target: &Target<'_>, tag: &str) -> BTreeMap<String, Strin
     let first_ordinal = 1;
     let causes = BTreeMap::from([(first_ordinal, cause)]);
     annotations.insert(prefix.key(AnnotationKey::RunCauses), causes_annotation(&causes));
+
+    // A version that runs already can be healthy before the operator is idle. If the template were
+    // saved only then, a change in between would count as the healthy template.
+    if target.live_version().tag == tag
+        && let Some(template) = healthy_template::first_annotation(target, first_ordinal)
+    {
+        annotations.insert(prefix.key(AnnotationKey::HealthyTemplate), template);
+    }
     annotations
 }
 

@@ -291,6 +291,19 @@ fn the_template_is_saved_before_any_copy_of_a_status() {
     assert!(template.is_some() && template < copy, "{steps:?}");
 }
 
+#[test]
+fn a_change_right_after_the_first_verdict_is_stated() {
+    let mut case = Case::bare("1.0.0");
+    play(&mut case, &[GOOD, Serve]);
+    case.work(HOUR);
+    assert_eq!(case.ready(), "True/Ready");
+
+    play(&mut case, &[BAD, Rolling, Crash, Wait(5)]);
+
+    let message = case.message("Ready");
+    assert!(message.ends_with(&format!("{CHANGED} v1.0.0 was last healthy")), "{message}");
+}
+
 /// Belay 0.6 has included restarts in its hash, which therefore matches nothing today.
 #[test]
 fn a_restart_under_an_earlier_belay_is_no_change() {
