@@ -262,14 +262,11 @@ impl<'a> Chart<'a> {
 
         // Only the operator knows which of its features are enabled.
         let features = EnabledFeatures { image_check_skip: true };
-        let (problems, unknown) =
-            match annotations::parse_annotations(self.prefix, subject, features) {
-                ParsedAnnotations::NotFollowed => return Vec::new(),
-                ParsedAnnotations::Problems(problems) => (problems, Vec::new()),
-                ParsedAnnotations::Followed { settings, unknown } => {
-                    (settings.gate_problems, unknown)
-                }
-            };
+        let problems = match annotations::parse_annotations(self.prefix, subject, features) {
+            ParsedAnnotations::NotFollowed => return Vec::new(),
+            ParsedAnnotations::Problems(problems) => problems,
+            ParsedAnnotations::Followed { settings } => settings.gate_problems,
+        };
 
         let hint = |problem, fix| Hint::new(Topic::InvalidSetting, workload, problem, fix);
         let container_key = self.prefix.key(AnnotationKey::Container);
@@ -284,17 +281,6 @@ impl<'a> Chart<'a> {
             }
             fix.push_str(". Until then Belay does not update it");
             hints.push(hint(problem.to_string(), fix));
-        }
-
-        for name in unknown {
-            let key = format!("{}/{name}", self.prefix);
-            if problems.iter().all(|problem| problem.key != key) {
-                let fix = match annotations::nearest_annotation(&name) {
-                    Some(meant) => format!("Rename it to {}, or remove it", self.prefix.key(meant)),
-                    None => "Correct its name, or remove it".to_owned(),
-                };
-                hints.push(hint(format!("{key} is unknown, and has no effect"), fix));
-            }
         }
         hints
     }
@@ -463,8 +449,8 @@ mod tests {
     #[case::not_followed("Deployment web app=:4.0; Deployment worker app=:4.0; hook schema run=:4.0", &[])]
     #[case::invalid("Deployment web FOLLOW @bake=soon app=:4.0", &[(Topic::InvalidSetting, "belay.dev/bake: \"soon\"")])]
     #[case::a_misspelt_gate("Deployment web FOLLOW @aproval=all app=:4.0", &[(Topic::InvalidSetting, "is belay.dev/approval meant")])]
-    #[case::unknown("Deployment web FOLLOW @colour=red app=:4.0", &[(Topic::InvalidSetting, "belay.dev/colour is unknown")])]
-    #[case::misspelt("Deployment web FOLLOW @baek=5m app=:4.0", &[(Topic::InvalidSetting, "Rename it to belay.dev/bake")])]
+    #[case::unknown("Deployment web FOLLOW @colour=red app=:4.0", &[(Topic::InvalidSetting, "belay.dev/colour: it is unknown")])]
+    #[case::misspelt("Deployment web FOLLOW @baek=5m app=:4.0", &[(Topic::InvalidSetting, "is belay.dev/bake meant")])]
     #[case::no_repo("Deployment web @range=^4 app=:4.0", &[(Topic::InvalidSetting, "no belay.dev/repo")])]
     #[case::ambiguous(
         "Deployment web @repo=acme/till stats=stats:1.0 app=:4.0 init:copy=:4.0",

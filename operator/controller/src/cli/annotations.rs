@@ -29,9 +29,9 @@ impl AnnotationFlags {
 /// The annotations that are offered as options. `repo` is left out because it is the command's
 /// positional argument, and the others that are left out need a cluster.
 fn offered_annotations() -> impl Iterator<Item = AnnotationKey> {
-    use AnnotationKey::{Approval, Before, FailFast, Group, Repo, Window};
+    use AnnotationKey::{Approval, Before, FailFast, Group, Hooks, Repo, Window};
     AnnotationKey::of_workloads()
-        .filter(|key| ![Repo, Approval, Window, FailFast, Group, Before].contains(key))
+        .filter(|key| ![Repo, Approval, Window, FailFast, Group, Before, Hooks].contains(key))
 }
 
 fn option_for(annotation: AnnotationKey) -> Arg {

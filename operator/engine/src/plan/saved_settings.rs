@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Step, common::objects::annotate_release};
 use crate::{
-    annotations::{Hold, annotation, nearest_annotation},
+    annotations::{Hold, annotation, is_unknown},
     history::{activations, is_same},
     hold::HoldRecord,
     hold::stops_updates,
@@ -74,7 +74,7 @@ struct SettingsCopy {
 }
 
 impl SettingsCopy {
-    fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str, prefix: &AnnotationPrefix) -> Option<Self> {
         let mut saved: Self = serde_json::from_str(text).ok()?;
         if let Some(hold) = saved.hold.take() {
             saved.settings.insert(HOLD.to_owned(), hold);
@@ -83,7 +83,7 @@ impl SettingsCopy {
             saved.settings.insert(HELD_BY.to_owned(), by);
         }
 
-        saved.settings.retain(|name, _| is_saved(name));
+        saved.settings.retain(|name, _| is_saved(prefix, name));
         text.clone_into(&mut saved.text);
         Some(saved)
     }
@@ -95,13 +95,11 @@ impl SettingsCopy {
     }
 }
 
-/// Whether Belay saves the annotation of this name. A misspelt setting is saved too, because it may
-/// stop updates.
-fn is_saved(name: &str) -> bool {
-    match name.parse::<AnnotationKey>() {
-        Ok(key) => key == AnnotationKey::HeldBy || key.is_set_on_workloads(),
-        Err(_) => nearest_annotation(name).is_some(),
-    }
+/// Whether Belay saves the annotation of this name. An unknown one is saved too, because it stops
+/// updates, so an undo must neither remove it nor bring it back.
+fn is_saved(prefix: &AnnotationPrefix, name: &str) -> bool {
+    let is_setting = name.parse().is_ok_and(AnnotationKey::is_set_on_workloads);
+    is_setting || name == HELD_BY || is_unknown(prefix, name)
 }
 
 /// Whether Belay starts to follow a workload that gets the annotation of this name. `copies` has
@@ -172,7 +170,7 @@ impl<'a> SavedSettings<'a> {
         let mut live = SettingValues::new();
         for (key, value) in &workload.annotations {
             if let Some(name) = prefix.strip(key)
-                && is_saved(name)
+                && is_saved(prefix, name)
                 && value.len() <= MAX_VALUE_LENGTH
             {
                 live.insert(name.to_owned(), value.clone());
@@ -181,7 +179,8 @@ impl<'a> SavedSettings<'a> {
 
         let on_workload = workload.annotation(prefix, AnnotationKey::Held);
         let on_releases = releases.iter().filter_map(|release| copy_on(release, prefix));
-        let copies = on_workload.into_iter().chain(on_releases).filter_map(SettingsCopy::parse);
+        let texts = on_workload.into_iter().chain(on_releases);
+        let copies = texts.filter_map(|text| SettingsCopy::parse(text, prefix));
         let newest = copies.max_by_key(|saved| saved.time);
         Self { workload, releases, prefix, now, live, newest }
     }

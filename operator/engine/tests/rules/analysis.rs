@@ -60,7 +60,7 @@ fn a_workload_chooses_the_templates_of_its_next_releases(
     case.annotate(AnnotationKey::NoGlobalAnalysis, "true");
     case.work(HOUR);
     assert_eq!(case.analysis().templates, None, "the running version is not checked again");
-    assert_eq!(case.condition("UnknownAnnotation"), None);
+    assert_eq!(case.stalled(), None);
 
     case.publish("v1.1.0");
     case.reconcile_until_idle();

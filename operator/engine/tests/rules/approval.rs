@@ -394,7 +394,8 @@ enum WayBack {
 
 #[rstest]
 fn no_way_back_waits(
-    #[values(("window", WINDOW), ("approval", "all"), ("window", "soon"), ("aproval", "all"))] gate: (&str, &str),
+    #[values(("window", WINDOW), ("approval", "all"), ("window", "soon"), ("dry-run", "true"))]
+    gate: (&str, &str),
     #[values(WayBack::Failure, WayBack::Rollback, WayBack::HelmReset)] way: WayBack,
 ) {
     let is_healthy = !matches!(way, WayBack::Failure);
@@ -411,26 +412,28 @@ fn no_way_back_waits(
 }
 
 #[rstest]
-#[case("window", "Sat 03:00-04:00 Mars/Olympus", Some("is not a time zone"))]
-#[case("window", "", Some("it is empty"))]
-#[case("approval", "true", Some("expected all or minor or major"))]
-#[case("approvals", "1", Some("is belay.dev/approval meant?"))]
-#[case("require-approval", "true", Some("is belay.dev/approval meant?"))]
-#[case("Windw", WINDOW, Some("is belay.dev/window meant?"))]
-#[case("maintenance-window", WINDOW, Some("is belay.dev/window meant?"))]
-#[case("minAge", "1h", Some("is belay.dev/min-age meant?"))]
-#[case("minimum-release-age", "1h", Some("is belay.dev/min-age meant?"))]
-#[case("rnage", "^1", None)]
-fn a_gate_that_cannot_be_read_stalls_and_other_typos_are_notes(
+#[case("window", "Sat 03:00-04:00 Mars/Olympus", "is not a time zone")]
+#[case("window", "", "it is empty")]
+#[case("approval", "true", "expected all or minor or major")]
+#[case("hooks", "true", "expected skip")]
+#[case("approvals", "1", "is belay.dev/approval meant?")]
+#[case("require-approval", "true", "is belay.dev/approval meant?")]
+#[case("Windw", WINDOW, "is belay.dev/window meant?")]
+#[case("maintenance-window", WINDOW, "is belay.dev/window meant?")]
+#[case("minAge", "1h", "is belay.dev/min-age meant?")]
+#[case("minimum-release-age", "1h", "it is unknown")]
+#[case("rnage", "^1", "is belay.dev/range meant?")]
+#[case("dry-run", "true", "it is unknown")]
+fn a_gate_that_cannot_be_read_or_an_unknown_annotation_stalls(
     #[case] name: &str,
     #[case] value: &str,
-    #[case] cause: Option<&str>,
+    #[case] cause: &str,
 ) {
     let mut case = Case::new();
     case.workload().annotations.insert(format!("belay.dev/{name}"), value.to_owned());
     case.publish("v1.1.0");
-    assert_eq!(writes_workload(&case.work(8 * DAY)), cause.is_none());
-    assert_eq!(case.stalled().as_deref(), cause.map(|_| "InvalidConfig"));
-    let message = case.message(if cause.is_some() { "Stalled" } else { "UnknownAnnotation" });
-    assert!(message.contains(cause.unwrap_or("is belay.dev/range meant?")), "{message}");
+    assert!(!writes_workload(&case.work(8 * DAY)));
+    assert_eq!(case.stalled().as_deref(), Some("InvalidConfig"));
+    let message = case.message("Stalled");
+    assert!(message.contains(cause), "{message}");
 }

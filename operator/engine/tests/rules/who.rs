@@ -127,27 +127,24 @@ fn bad_configuration_is_named_with_key_and_value(#[case] name: &str, #[case] val
 }
 
 #[test]
-fn misspelt_annotations_are_shown_and_stop_nothing() {
+fn unknown_annotations_stop_updates_until_they_are_gone() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.workload().annotations.insert("belay.dev/rage".to_owned(), "^1".to_owned());
     case.workload().annotations.insert("belay.dev/team".to_owned(), "a".to_owned());
     case.workload().annotations.insert("belay.device/rage".to_owned(), "^1".to_owned());
-    assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
+    assert!(!writes_workload(&case.work(DAY)));
+    assert_eq!(case.stalled().as_deref(), Some("InvalidConfig"));
     assert_eq!(
-        case.condition("UnknownAnnotation"),
-        Some((
-            "UnknownAnnotation".to_owned(),
-            "belay.dev/rage is not a Belay annotation; is belay.dev/range meant?; belay.dev/team \
-             is not a Belay annotation"
-                .to_owned()
-        ))
+        case.message("Stalled"),
+        "belay.dev/rage: it is unknown; is belay.dev/range meant?; belay.dev/team: it is unknown, \
+         and resembles no setting, so remove it"
     );
-    assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
+
     case.workload().annotations.remove("belay.dev/rage");
     case.workload().annotations.remove("belay.dev/team");
-    case.reconcile_until_idle();
-    assert_eq!(case.condition("UnknownAnnotation"), None);
+    assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
+    assert_eq!(case.stalled(), None);
 }
 
 // --- Recording the baseline.

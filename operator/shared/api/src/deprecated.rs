@@ -84,7 +84,7 @@ subsets! {
     Note("note") of target::Note {
         ChangedByAdmission, Unauthenticated, ListTruncated, TagMoved, ContainerLeftOut,
         RolledUnpaused, ResumeUnproven, PauseOverdue, PlatformsNotChecked, PodsListed,
-        ReleaseLimitInvalid, UnknownAnnotation,
+        ReleaseLimitInvalid,
     };
     #[non_exhaustive] ExtraNote("note") of target::Note {
         SourceUnread, TagIsNoImage, NeighbourRolledBack, NewerSchema,

@@ -46,8 +46,9 @@ fn sets(bed: &Bed) -> Vec<(String, Workload, Vec<&'static str>)> {
     let junk = "\u{0}\u{1b}[31m\u{202e}💥\r\n{{ x }}";
     let long = "9".repeat(200_000);
     let many = ["repo", "image", "container", "range", "bake", "mode", "hold", "group", "before"];
+    let unknown = ["tag-patern", "Repo", "blocked"];
     let mut sets = vec![
-        set("misspelt", &[("tag-patern", junk), ("Repo", junk), ("blocked", junk)], &[]),
+        set("unknown", &unknown.map(|key| (key, junk)), &unknown),
         set("extreme", &[("bake", "9999999h"), ("min-age", "9999999h9999999m9999999s")], &[]),
         set("absent", &[("repo", "acme/nothing-here"), ("hold", &long[..128])], &[]),
         set("long", &[("deadline", &long)], &["deadline"]),

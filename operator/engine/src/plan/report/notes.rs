@@ -10,7 +10,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::demand;
 use crate::{
-    annotations::nearest_annotation,
     history::images,
     judge::{ContainerFailure, PodCause, RolloutState},
     plan::{
@@ -36,9 +35,6 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
         let problems: Vec<_> =
             target.settings.gate_problems.iter().map(ToString::to_string).collect();
         findings.stall(Stall::InvalidConfig, problems.join("; "));
-    }
-    if !target.unknown_annotations.is_empty() {
-        findings.note(Note::UnknownAnnotation, describe_unknown_annotations(target));
     }
     if !target.settings.left_out.is_empty() {
         findings.note(Note::ContainerLeftOut, describe_left_out(target));
@@ -88,19 +84,6 @@ fn describe_left_out(target: &Target<'_>) -> String {
             let names: Vec<_> = names.iter().map(ToString::to_string).collect();
             clauses.push(format!("{state}: {}", names.join(", ")));
         }
-    }
-    clauses.join("; ")
-}
-
-fn describe_unknown_annotations(target: &Target<'_>) -> String {
-    let prefix = &target.operator.prefix;
-    let mut clauses = Vec::new();
-    for name in &target.unknown_annotations {
-        let hint = match nearest_annotation(name) {
-            Some(known) => format!("; is {} meant?", prefix.key(known)),
-            None => String::new(),
-        };
-        clauses.push(format!("{prefix}/{name} is not a Belay annotation{hint}"));
     }
     clauses.join("; ")
 }

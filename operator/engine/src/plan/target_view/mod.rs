@@ -67,8 +67,6 @@ pub(super) struct Target<'a> {
     pub(super) workload: &'a WorkloadFacts,
     /// What the workload's annotations ask for.
     pub(super) settings: Box<TargetSettings>,
-    /// Annotations under Belay's prefix that Belay does not know.
-    pub(super) unknown_annotations: Vec<String>,
     /// The ReleaseTarget's status, as the last reconcile left it.
     pub(super) stored_status: Option<&'a TargetStatus>,
     /// The conditions of that status.
@@ -121,8 +119,8 @@ impl<'a> Target<'a> {
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
         let release_target = observed.target.get().map_err(NoTarget::Unknown)?;
 
-        let (mut settings, unknown_annotations) = match workload.parse_annotations(operator) {
-            ParsedAnnotations::Followed { settings, unknown } => (settings, unknown),
+        let mut settings = match workload.parse_annotations(operator) {
+            ParsedAnnotations::Followed { settings } => settings,
             ParsedAnnotations::NotFollowed => return Err(NoTarget::NotFollowed),
             ParsedAnnotations::Problems(problems) => {
                 let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
@@ -167,7 +165,6 @@ impl<'a> Target<'a> {
             now,
             workload,
             settings,
-            unknown_annotations,
             stored_status,
             stored_conditions: StoredConditions::new(stored_status),
             neighbours,

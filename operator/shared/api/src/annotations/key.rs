@@ -132,6 +132,11 @@ table! {
         /// release, with the new image, and updates the workload and its group only after it
         /// succeeds.
         Before = "before", OnWorkload(Absent),
+        /// Belay's updates change only the image, and run none of the chart's hooks. Set this to
+        /// `skip` to say that no update needs them. Otherwise, `belay` refuses a chart whose
+        /// upgrade hook runs a followed image, unless `before`, `approval` or `mode` says who
+        /// migrates.
+        Hooks = "hooks", OnWorkload(Absent),
         /// A label selector that chooses further analysis templates. You can also set it on a
         /// Release, which then ignores the workload's.
         AnalysisSelector = "analysis-selector", OnWorkload(Absent),

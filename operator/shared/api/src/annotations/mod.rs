@@ -172,6 +172,15 @@ named_values! {
     }
 }
 
+named_values! {
+    "treatment of hooks";
+    /// What the chart's upgrade hooks mean for Belay's updates.
+    pub enum Hooks {
+        /// Updates do not need them.
+        Skip = "skip",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use rstest::rstest;

@@ -93,7 +93,7 @@ table! {
     "reason of Stalled";
     /// Reasons of a ReleaseTarget's `Stalled`, which is present only while updates have stopped.
     pub enum StalledReason: UpdateStep {
-        /// An annotation or the workload's configuration is invalid.
+        /// An annotation is invalid or unknown, or the workload's configuration is invalid.
         InvalidConfig = "InvalidConfig", Policy
             => [Advice("correct the workload's annotations, in its chart too")],
         /// An older workload uses the same target name or ScaledObject.
@@ -247,8 +247,6 @@ named_values! {
         /// The namespace's release limit is invalid; the default is used.
         ReleaseLimitInvalid = "ReleaseLimitInvalid"
             => [Advice("correct the namespace's `release-limit` annotation")],
-        /// The workload has Belay annotations that this operator does not know.
-        UnknownAnnotation = "UnknownAnnotation" => [Advice("correct or remove them")],
         /// Belay's last request to GitHub or the registry did not return a complete list, so it may
         /// have missed a newer version.
         SourceUnread = "SourceUnread",

@@ -4,7 +4,6 @@
 //! value, and stops the target's updates.
 
 mod managers;
-mod nearest;
 mod problem;
 mod read;
 mod repo;
@@ -12,6 +11,7 @@ mod settings;
 mod source;
 #[cfg(test)]
 mod tests;
+mod unknown;
 mod window;
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
@@ -19,12 +19,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
     managers::Adopt,
-    nearest::nearest_annotation,
     problem::AnnotationProblem,
     read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations, target_name},
     repo::{InvalidRepo, RepoSlug},
     settings::{Hold, TargetSettings},
     source::{InvalidSource, Source},
+    unknown::{is_unknown, unknown_annotations},
     window::Windows,
 };
 pub use crate::{
@@ -40,7 +40,8 @@ pub const COPIES_LOST: &str = "lost";
 /// the settings on purpose.
 pub const COPIES_LEFT: &str = "left";
 
-/// The annotations that Belay's programs write on a workload.
+/// The annotations that Belay's programs write on a workload. One that is missing here counts as
+/// unknown, and stops updates.
 pub const OWN_ANNOTATIONS: [AnnotationKey; 8] = [
     AnnotationKey::Release,
     AnnotationKey::HelmUpgrade,

@@ -7,26 +7,23 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{AnnotationKey, Approval, DefaultValue, ImageCheck, Mode},
+    annotations::{AnnotationKey, Approval, DefaultValue, Hooks, ImageCheck, Mode},
     limits,
     names::is_dns1123_subdomain,
 };
 
 use super::{
-    AnnotationProblem, Hold, OWN_ANNOTATIONS, Source, TargetSettings, Windows, managers,
-    nearest::{nearest_annotation, nearest_gate},
+    AnnotationProblem, Hold, Source, TargetSettings, Windows, managers, unknown_annotations,
 };
 use crate::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
     image::Repository,
-    text::{excerpt, has_space_or_control, is_dns_label},
+    text::{has_space_or_control, is_dns_label},
     version::{InvalidRule, Range, TagPattern, TagTemplate, VersionId},
 };
 
 /// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(600);
-const MAX_REPORTED_UNKNOWN_NAMES: usize = 10;
-const MAX_REPORTED_MISSPELLINGS: usize = 3;
 const EXPECTED_DURATION: &str = "expected a duration such as 90s, 30m or 1h30m";
 
 /// The parts of a workload that its annotations refer to.
@@ -56,11 +53,9 @@ pub enum ParsedAnnotations {
     NotFollowed,
     Followed {
         settings: Box<TargetSettings>,
-        /// Unknown names under the prefix, sorted. They are typos or belong to another version.
-        unknown: Vec<String>,
     },
     /// The workload has `repo`, but some annotations are invalid. The list is never empty, and has
-    /// the same order as the reference of annotations. Misspelt names come last.
+    /// the same order as the reference of annotations. Unknown names come last.
     Problems(Vec<AnnotationProblem>),
 }
 
@@ -68,7 +63,7 @@ impl fmt::Display for ParsedAnnotations {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotFollowed => f.write_str("not followed"),
-            Self::Followed { settings, .. } => write!(f, "follows {}", settings.repo),
+            Self::Followed { settings } => write!(f, "follows {}", settings.repo),
             Self::Problems(problems) => {
                 let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
                 f.write_str(&texts.join("; "))
@@ -98,14 +93,12 @@ pub fn parse_annotations(
             if settings.is_manual {
                 settings.drop_selection();
             }
-            let unknown =
-                reader.unknown_names().take(MAX_REPORTED_UNKNOWN_NAMES).map(excerpt).collect();
-            ParsedAnnotations::Followed { settings: Box::new(settings), unknown }
+            ParsedAnnotations::Followed { settings: Box::new(settings) }
         }
         _ => {
             // A misspelt name may be the cause, for example of a missing `range`.
-            let misspelt = reader.misspelt(nearest_annotation);
-            ParsedAnnotations::Problems([reader.problems, misspelt].concat())
+            let unknown = reader.unknown();
+            ParsedAnnotations::Problems([reader.problems, unknown].concat())
         }
     }
 }
@@ -164,10 +157,11 @@ struct ChosenContainers {
     left_out: Vec<ContainerName>,
 }
 
-/// The annotations that make an update wait.
+/// The annotations that decide whether an update may start.
 struct GateSettings {
     approval: Option<Approval>,
     window: Option<Windows>,
+    skips_hooks: bool,
     /// These are kept apart from all other problems, because they must not stop a rollback.
     problems: Vec<AnnotationProblem>,
 }
@@ -279,6 +273,7 @@ impl<'a> AnnotationReader<'a> {
             adopt,
             group,
             before,
+            skips_hooks: gates.skips_hooks,
         })
     }
 
@@ -291,8 +286,8 @@ impl<'a> AnnotationReader<'a> {
         self.value(key).is_some()
     }
 
-    fn unknown_names(&self) -> impl Iterator<Item = &'a str> {
-        self.annotations.iter().map(|(name, _)| *name).filter(|name| !is_known(name))
+    fn unknown(&self) -> Vec<AnnotationProblem> {
+        unknown_annotations(self.prefix, self.annotations.iter().map(|(name, _)| *name))
     }
 
     /// Records a problem with an annotation.
@@ -517,28 +512,13 @@ impl<'a> AnnotationReader<'a> {
             self.reject(AnnotationKey::Approval, "digests are neither minor nor major; use all");
         }
         let window = self.parse(AnnotationKey::Window, str::parse::<Windows>);
+        let hooks = self.parse_choice::<Hooks>(AnnotationKey::Hooks);
 
         let mut problems = self.problems.split_off(earlier_problem_count);
-        // Other unknown annotations only cause a note, but ignoring a misspelt gate would deploy a
-        // version that was meant to wait.
-        problems.extend(self.misspelt(nearest_gate));
+        problems.extend(self.unknown());
 
-        GateSettings { approval, window, problems }
+        GateSettings { approval, window, skips_hooks: hooks == Some(Hooks::Skip), problems }
     }
-
-    /// Returns a problem for each unknown name for which `nearest` finds a known one.
-    fn misspelt(&self, nearest: fn(&str) -> Option<AnnotationKey>) -> Vec<AnnotationProblem> {
-        let problems = self.unknown_names().filter_map(|name| {
-            let meant = self.prefix.key(nearest(name)?);
-            let key = format!("{}/{}", self.prefix, excerpt(name));
-            Some(AnnotationProblem::new(key, None, format!("it is unknown; is {meant} meant?")))
-        });
-        problems.take(MAX_REPORTED_MISSPELLINGS).collect()
-    }
-}
-
-fn is_known(name: &str) -> bool {
-    AnnotationKey::of_workloads().chain(OWN_ANNOTATIONS).any(|key| key.as_str() == name)
 }
 
 /// Rewrites a digest of the fixed tag in the form that Releases store. Other text stays as it is.

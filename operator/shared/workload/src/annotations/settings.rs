@@ -63,8 +63,8 @@ pub struct TargetSettings {
     pub is_frozen: bool,
     pub approval: Option<Approval>,
     pub window: Option<Windows>,
-    /// Problems with the annotations that only delay updates, such as `approval` and `window`. They
-    /// stop updates, but not rollbacks.
+    /// Problems with the annotations that concern only updates, such as `approval` and `window`,
+    /// and the unknown annotations. They stop updates, but not rollbacks.
     pub gate_problems: Vec<AnnotationProblem>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,
@@ -75,6 +75,8 @@ pub struct TargetSettings {
     pub group: Option<String>,
     /// The suspended CronJob that is the template of the migration.
     pub before: Option<String>,
+    /// Whether the team has said that updates need not run the chart's upgrade hooks.
+    pub skips_hooks: bool,
 }
 
 impl TargetSettings {

@@ -96,7 +96,7 @@ fn defaults_are_the_documented_ones() {
     assert_eq!(settings.mode, Mode::Apply);
     assert!(!settings.prereleases && settings.digest.is_none());
     assert_eq!((settings.hold, settings.allow, settings.adopt), (None, None, None));
-    assert!(settings.take_over.is_empty());
+    assert!(settings.take_over.is_empty() && !settings.skips_hooks);
 }
 
 #[test]
@@ -124,7 +124,9 @@ fn every_annotation_is_read() {
         ("adopt", "kubectl-edit=web:7"),
         ("group", "shop"),
         ("before", "shop-migrate"),
+        ("hooks", "skip"),
     ]);
+    assert!(settings.skips_hooks && settings.gate_problems.is_empty());
     assert_eq!(settings.group.as_deref(), Some("shop"));
     assert_eq!(settings.before.as_deref(), Some("shop-migrate"));
     assert_eq!(settings.image.unwrap().path(), "acme/web");
@@ -271,6 +273,7 @@ const JUNK: &[&str] = &[
 ])]
 #[case::no_time(&["deadline"], &[], &["0s", "0m", "0h0m0s"])]
 #[case::image_check(&["image-check"], JUNK, &["off", "none", "Skip", "skip ", "optional", "false"])]
+#[case::hooks(&["hooks"], JUNK, &["true", "run", "Skip"])]
 #[case::pause(&["pause"], JUNK, &["off", "half", "scale-out", "Full", "full ", "scale-in,full"])]
 #[case::on_failure(&["on-failure"], JUNK, &["restart", "Stop", "stop ", "rollback,stop", "none", "true"])]
 #[case::mode(&["mode"], JUNK, &["dry-run", "Apply", "observe ", "apply,observe", "off", "0"])]
@@ -362,16 +365,20 @@ fn a_workload_without_repo_is_not_followed_whatever_else_it_says() {
 }
 
 #[test]
-fn unknown_annotation_names_are_reported_and_hinder_nothing() {
-    let annotations = [("repo", "acme/web"), ("tag-patern", "x"), ("release", "web-c4c1645")];
-    let reading = read_with(&annotations, &[("app", "web:1")], None, ALL);
-    let ParsedAnnotations::Followed { unknown, .. } = reading else { panic!("{reading}") };
-    assert_eq!(unknown, ["tag-patern"]);
+fn an_unknown_annotation_stops_only_updates() {
+    let settings = settings(&[("tag-patern", "x"), ("dry-run", "1"), ("release", "web-c4c1645")]);
+
+    let problems: Vec<_> = settings.gate_problems.iter().map(ToString::to_string).collect();
+    let expected = [
+        "belay.dev/dry-run: it is unknown, and resembles no setting, so remove it",
+        "belay.dev/tag-patern: it is unknown; is belay.dev/tag-pattern meant?",
+    ];
+    assert_eq!(problems, expected);
 }
 
 #[test]
 fn a_misspelt_name_is_reported_beside_the_problem_that_it_causes() {
-    let found = problems(&[("repo", "oci://ghcr.io/acme/web"), ("rnage", "^1"), ("colour", "red")]);
+    let found = problems(&[("repo", "oci://ghcr.io/acme/web"), ("rnage", "^1")]);
 
     let [cause, misspelt] = &found[..] else { panic!("{found:?}") };
     assert!(cause.to_string().contains("set belay.dev/range"), "{cause}");
