@@ -74,8 +74,9 @@ rbac:
   # Whether the chart extends Kubernetes' default roles. The role view can then read Belay's objects. The roles edit and
   # admin can also change Releases, for example to approve them.
   aggregateToPeople: true
-  # Whether the role edit may create Rollbacks and AutomatedRollbackPolicies.
-  editCanRollback: false
+  # Whether the role edit may create Rollbacks and AutomatedRollbackPolicies. If it is null, the role may do so unless
+  # allowDeployments or argocd.url is set, with which a Rollback can deploy more than an image.
+  editCanRollback: null
   # Whether the role edit may stop all updates in a namespace. This needs the admission policies, which keep the role
   # from changing anything else in the Namespace object.
   editCanFreeze: false
@@ -84,10 +85,10 @@ rbac:
   # out system:authenticated, because that includes every Google account.
   leaseReaders: ["system:authenticated"]
 
-# Admission policies that let the operator change only images, its own annotations and KEDA's pause.
+# Admission policies that let the operator change only the images and its own annotations of workloads that have asked
+# for it, and KEDA's pause.
 admissionPolicy:
-  # Whether the chart installs the policies. If it is null, the chart installs them on Kubernetes 1.33 or newer,
-  # provided that rbac.clusterWide is true.
+  # Whether the chart installs the policies. If it is null, the chart installs them unless rbac.clusterWide is false.
   install: null
   # If a mutating webhook edits one of Belay's updates, the policies reject the update. List here what your webhooks
   # change.
@@ -101,10 +102,11 @@ admissionPolicy:
     # Fields of containers, such as resources.
     containerFields: []
 
-# What the API server does when Helm would change an image that Belay updates, as in a rollback or without the
-# post-renderer. "keep" keeps the image and lets the other changes through. We recommend it, but it needs
-# MutatingAdmissionPolicy (Kubernetes 1.36). "deny" refuses the change, "warn" only warns, and "off" does nothing. If
-# this is null, the chart uses "warn" where it installs the admission policies, and "off" elsewhere.
+# What the API server does when Helm would change an image that Belay updates, as without the post-renderer. "deny"
+# refuses the change unless it undoes an upgrade with the post-renderer, and also refuses it from `kubectl apply`.
+# "keep" keeps the image and lets the other changes through, but needs MutatingAdmissionPolicy (Kubernetes 1.36). "warn"
+# only warns, and "off" does nothing. If this is null, the chart uses "deny" where it installs the admission policies,
+# and "off" elsewhere.
 helmGuard: null
 
 # The operator's ServiceAccount.

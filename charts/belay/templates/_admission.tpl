@@ -1,12 +1,17 @@
 {{/*
-"true" if the policies are installed, otherwise empty. They are on by default from Kubernetes 1.33.
+"true" if the cluster serves validating policies, otherwise empty. Only a list of APIs that came from a cluster has kinds, so
+a plain `helm template` assumes that it does.
 */}}
+{{- define "belay.servesValidatingPolicies" -}}
+{{- $served := .Capabilities.APIVersions -}}
+{{- if or ($served.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy") (not ($served.Has "apps/v1/Deployment")) -}}true{{- end -}}
+{{- end -}}
+
+{{/* "true" if the policies are installed, otherwise empty. */}}
 {{- define "belay.admissionPolicy" -}}
-{{- $has := .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" -}}
-{{- $recent := semverCompare ">=1.33.0-0" .Capabilities.KubeVersion.Version -}}
 {{- if kindIs "bool" .Values.admissionPolicy.install -}}
 {{- if .Values.admissionPolicy.install -}}true{{- end -}}
-{{- else if and $has $recent .Values.rbac.clusterWide -}}true{{- end -}}
+{{- else if and (include "belay.servesValidatingPolicies" .) .Values.rbac.clusterWide -}}true{{- end -}}
 {{- end -}}
 
 {{/*

@@ -3,7 +3,7 @@ off, warn, deny or keep. YAML reads a bare `off` as false, and `--reuse-values` 
 */}}
 {{- define "belay.helmGuard" -}}
 {{- if kindIs "invalid" .Values.helmGuard -}}
-{{- ternary "off" "warn" (empty (include "belay.admissionPolicy" .)) -}}
+{{- ternary "off" "deny" (empty (include "belay.admissionPolicy" .)) -}}
 {{- else -}}
 {{- .Values.helmGuard | default "off" -}}
 {{- end -}}
@@ -12,6 +12,31 @@ off, warn, deny or keep. YAML reads a bare `off` as false, and `--reuse-values` 
 {{/* A regular expression for Helm's field managers. */}}
 {{- define "belay.helmManagers" -}}
 ^(helm$|terraform-provider-helm|pulumi-resource-kubernetes)
+{{- end -}}
+
+{{/* The API version of mutating policies, or nothing if the cluster does not list them. */}}
+{{- define "belay.mutatingPolicyApi" -}}
+{{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" -}}
+admissionregistration.k8s.io/v1
+{{- else if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1beta1/MutatingAdmissionPolicy" -}}
+admissionregistration.k8s.io/v1beta1
+{{- end -}}
+{{- end -}}
+
+{{/*
+CEL: the images in the list `.key` of the JSON text `.json`. Like the operator, it keeps only what follows the last slash,
+because a webhook may have sent an image to a mirror.
+*/}}
+{{- define "belay.imageList" -}}
+{{ .json }}.find('"{{ .key }}":[^]]*').findAll('[[,]"[^"]+').map(item, item.find('[^/"]*$'))
+{{- end -}}
+
+{{/*
+CEL: the `.list` has the `.image`. A listed image without a digest matches any digest, because a webhook may have added one.
+The operator's `UpgradeMark` has the same rule.
+*/}}
+{{- define "belay.isListed" -}}
+[string({{ .image }}).find('[^/]*$')].exists(name, name in {{ .list }} || name.find('^[^@]*') in {{ .list }})
 {{- end -}}
 
 {{/* The spec of a binding of the policy `.name`. */}}
@@ -26,12 +51,14 @@ matchResources:
 {{- end -}}
 
 {{/*
-What the validating and the mutating policy share: which writes are Helm's, and in `variables.changed`, the containers whose
-image the post-renderer would have kept. More variables may follow.
+What the validating and the mutating policy share: which writes they judge, and in `variables.changed`, the containers whose
+image the post-renderer would have kept. In the mode deny, `variables.undone` has those of them for which the write undoes an
+upgrade with belay. More variables may follow.
 */}}
 {{- define "belay.helmWrites" -}}
 {{- $prefix := .Values.annotationPrefix }}
-{{- $helm := include "belay.helmManagers" . -}}
+{{- $helm := include "belay.helmManagers" . }}
+{{- $denies := eq (include "belay.helmGuard" .) "deny" -}}
 # A fault in this policy must not stop anybody's deployments.
 failurePolicy: Ignore
 matchConstraints:
@@ -43,10 +70,18 @@ matchConstraints:
     resources: [{{ .resource }}]
   {{- end }}
 matchConditions:
+{{- if $denies }}
+# belay and doctor find conflicts by dry runs under these names. Of kubectl's commands, only `apply` sends one of them.
+- name: written-by-helm-or-kubectl-apply
+  expression: >-
+    !request.?dryRun.orValue(false)
+    && request.?options.?fieldManager.orValue('').matches('{{ $helm }}|^kubectl(-client-side-apply)?$')
+{{- else }}
 # belay and doctor find conflicts by dry runs under Helm's name. Under another, belay asks whether a rollback would be refused.
 - name: written-by-helm
   expression: >-
     request.?options.?fieldManager.orValue('').matches(request.?dryRun.orValue(false) ? '^belay-rollback-check$' : '{{ $helm }}')
+{{- end }}
 # doctor finds the guard by name, and reads the annotation prefix from this condition.
 - name: followed
   expression: "'{{ $prefix }}/repo' in oldObject.metadata.?annotations.orValue({})"
@@ -110,18 +145,52 @@ variables:
       && variables.applied.exists(pod, pod[?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue()))))
 - name: written
   expression: variables.after.containers + variables.after.?initContainers.orValue([])
-# What an upgrade with `belay --accept-image` and its rollback may write. The operator empties the list.
+- name: isHelm
+  expression: "!request.options.fieldManager.startsWith('kubectl')"
+- name: mark
+  expression: string(variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue(''))
+- name: piped
+  expression: string(variables.upcoming[?'{{ $prefix }}/piped'].orValue(''))
+# What `belay --accept-image` lets this write set. The mark's list also has what the rollback of that upgrade restores, and the
+# operator empties it.
 - name: unguarded
   expression: >-
-    string(variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue('')).find('"unguarded":[^]]*')
+    variables.isHelm
+    ? {{ include "belay.imageList" (dict "json" "variables.mark" "key" "unguarded") }}
+    : {{ include "belay.imageList" (dict "json" "variables.piped" "key" "accepted") }}
 # Without the annotation, a container that gets another tag while its image stays in the pod is no longer followed.
 # Docker Hub's repositories have several spellings.
 - name: changed
   expression: >-
     (variables.kept[0] + variables.kept[1]).filter(old, variables.written.exists(new, new.name == old.name
-      && !variables.unguarded.contains(string(new.image).find('[^/]*$') + '"')
+      && !{{ include "belay.isListed" (dict "list" "variables.unguarded" "image" "new.image") }}
       && (variables.named[1] != '' || !variables.after.containers.exists(other, other.image == old.image))
       && [[old.image, new.image].map(image, ('^' + image).replace('^index.docker.io/', '^').replace('^registry-1.docker.io/', '^')
         .replace('^docker.io/', '^').replace('^library/', '^'))].exists(pair,
           pair[0] != pair[1] && pair[0].find('^(.*/)?[^:@]*') == pair[1].find('^(.*/)?[^:@]*'))))
+# What the last upgrade with belay, or its rollback, may write.
+- name: restorable
+  expression: >-
+    {{ include "belay.imageList" (dict "json" "variables.mark" "key" "images") }}
+{{- if $denies }}
+- name: ranAtStart
+  expression: >-
+    {{ include "belay.imageList" (dict "json" "variables.mark" "key" "keeps") }}
+# Whether Helm may still be running an upgrade that it rolls back by itself. A policy has no clock, but the API server has
+# already put the time of this write into managedFields. The operator goes by the same time when it repairs the image.
+- name: isDuringAtomicUpgrade
+  expression: >-
+    variables.mark.contains('"atomic":true') && dyn(object).metadata.?managedFields.orValue([]).all(entry,
+      entry.manager != request.options.fieldManager || !has(entry.time)
+      || timestamp(entry.time) <= timestamp(variables.mark.find('"until":"[^"]*').find('[^"]*$')))
+# An update can land inside an upgrade, so an automatic rollback may meet another image than the one that ran at its start.
+- name: undone
+  expression: >-
+    variables.changed.filter(old, variables.isHelm
+      && (variables.isDuringAtomicUpgrade
+        || {{ include "belay.isListed" (dict "list" "variables.ranAtStart" "image" "old.image") }})
+      && (variables.isDuringAtomicUpgrade && variables.mark.contains('"unknownRevisions":true')
+        || variables.written.exists(new, new.name == old.name
+          && {{ include "belay.isListed" (dict "list" "variables.restorable" "image" "new.image") }})))
+{{- end }}
 {{- end -}}

@@ -76,6 +76,15 @@ that somebody deleted. With writeNamespaces, the rights of "belay.writeRules" ar
 {{- if kindIs "slice" .Values.writeNamespaces -}}true{{- end -}}
 {{- end -}}
 
+{{/*
+"true" or empty. The role edit may set any image anyway, but a Rollback through GitHub or Argo CD can deploy more than that.
+*/}}
+{{- define "belay.editCanRollback" -}}
+{{- if kindIs "bool" .Values.rbac.editCanRollback -}}
+{{- if .Values.rbac.editCanRollback -}}true{{- end -}}
+{{- else if not (or .Values.allowDeployments (.Values.argocd).url) -}}true{{- end -}}
+{{- end -}}
+
 {{/* The rights that the operator gets only in writeNamespaces. */}}
 {{- define "belay.writeRules" -}}
 {{- range include "belay.workloads" . | fromJsonArray -}}

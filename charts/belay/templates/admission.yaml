@@ -47,6 +47,14 @@ spec:
   validations:
   - message: the operator may only update workloads, not create or delete them or write their subresources
     expression: request.operation == 'UPDATE' && request.?subResource.orValue('') == ''
+  # `kubectl rollout undo` can remove every annotation, which the operator then puts back. Its entry in managedFields stays.
+  - message: the operator may change only workloads that have an annotation {{ $prefix }}/*
+    expression: >-
+      request.operation != 'UPDATE'
+      || [variables.before, variables.before{{ $spec }}.template].exists(part,
+        part.?metadata.?annotations.orValue({}).exists(k, k.startsWith('{{ $prefix }}/')))
+      || variables.before.metadata.?managedFields.orValue([]).exists(entry,
+        entry.?manager.orValue('') in [{{ toJson $.Values.fieldManager }}, 'belay-operator-selector'])
   - message: the operator may change only metadata and spec
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata" "spec")) | quote }}
   - message: in metadata the operator may change only annotations

@@ -1,13 +1,11 @@
 {{- /*
-Refuses, or warns about, a write by Helm that changes an image which the post-renderer would have kept, or removes
-annotations which it would have copied. It must match no other write: running Helm again with the post-renderer has to succeed.
+Refuses, or warns about, a write that changes an image which the post-renderer would have kept, or removes annotations which
+it would have copied. It must match no other write: running the command again with the post-renderer has to succeed.
 */ -}}
 {{- $mode := include "belay.helmGuard" . }}
 {{- $action := get (dict "warn" "Warn" "deny" "Deny" "keep" "Warn") $mode }}
 {{- if $action }}
-{{- /* Only a list that came from a cluster has kinds; that of a plain `helm template` has none. */}}
-{{- $served := .Capabilities.APIVersions }}
-{{- if and ($served.Has "apps/v1/Deployment") (not ($served.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy")) }}
+{{- if not (include "belay.servesValidatingPolicies" .) }}
 {{- fail (printf "helmGuard=%s needs ValidatingAdmissionPolicy of admissionregistration.k8s.io/v1, which this cluster does not serve: enable that API, or set helmGuard=off" $mode) }}
 {{- end }}
 {{- $name := printf "%s.helm-guard" (include "belay.clusterWideName" . | replace ":" ".") }}
@@ -21,34 +19,85 @@ metadata:
 spec:
   {{- include "belay.helmWrites" . | nindent 2 }}
   # Whoever edits the workload writes `target`, so only a valid name may become part of a command.
-  - name: advice
+  - name: rollback
     expression: >-
-      ' To go back to an older image, use `kubectl release rollback '
+      'kubectl release rollback '
       + (string(variables.annotations[?'{{ $prefix }}/target'].orValue('')).matches('^[a-z0-9][-.a-z0-9]{0,252}$')
         ? string(variables.annotations['{{ $prefix }}/target'])
         : (request.kind.kind == 'Deployment' ? '' : request.kind.kind.lowerAscii() + '.') + request.name)
-      + ' -n ' + request.namespace + '`'
+      + ' -n ' + request.namespace
+  - name: advice
+    expression: "' To go back to an older image, use `' + variables.rollback + '`'"
+  - name: keepsCopies
+    expression: "'{{ $prefix }}/repo' in variables.upcoming || !('{{ $prefix }}/repo' in variables.ofPods)"
+  {{- if eq $mode "deny" }}
+  - name: refused
+    expression: variables.changed.filter(old, !variables.undone.exists(undone, undone.name == old.name))
+  - name: running
+    expression: string(variables.refused[0].image)
+  - name: wanted
+    expression: string(variables.written.filter(new, new.name == variables.refused[0].name)[0].image)
+  # The tag that must run for this write to pass: the one from before the upgrade if the write undoes that, or else its own.
+  - name: tagToReturnTo
+    expression: >-
+      (variables.ranAtStart.filter(image, image.find('^[^:@]*') == variables.wanted.find('[^/]*$').find('^[^:@]*')
+        && {{ include "belay.isListed" (dict "list" "variables.restorable" "image" "variables.wanted") }})
+      + [variables.wanted.find('[^/]*$')])[0].find('^[^@]*').find(':[0-9A-Za-z_][-.0-9A-Za-z_]*$').find('[^:]*$')
+  # The versions of a fixed tag, such as main, have no tags of their own.
+  - name: to
+    expression: >-
+      variables.tagToReturnTo == '' || variables.running.find('^[^@]*').endsWith(':' + variables.tagToReturnTo)
+      ? '' : ' --to ' + variables.tagToReturnTo
+  - name: helmRelease
+    expression: >-
+      [string(variables.annotations[?'meta.helm.sh/release-name'].orValue('')),
+        string(variables.annotations[?'meta.helm.sh/release-namespace'].orValue(''))]
+      .map(name, name.matches('^[a-z0-9][-.a-z0-9]{0,62}$') ? name : 'NAME')
+  - name: pipe
+    expression: >-
+      'pass the manifests through belay, as in `belay -n ' + request.namespace + ' < FILE | kubectl apply -n ' + request.namespace + ' -f -`.'
+  # The same refusal meets a run with belay if an update has landed since belay read the workload.
+  - name: ifUsed
+    expression: >-
+      ' If you did, run it again, and check that belay was given the namespace ' + request.namespace + ' and this cluster.'
   validations:
-  - expression: "'{{ $prefix }}/repo' in variables.upcoming || !('{{ $prefix }}/repo' in variables.ofPods)"
+  - expression: size(variables.refused) == 0 || '{{ $prefix }}/repo' in variables.dropped
+    reason: Forbidden
+    messageExpression: >-
+      'Belay updates the image of container ' + string(variables.refused[0].name) + ', which runs ' + variables.running + '. '
+      + (variables.isHelm
+      ? 'Helm must not change it to ' + variables.wanted + ', and stops halfway. To finish an upgrade, run `helm upgrade` with'
+        + ' `--post-renderer belay`.' + variables.ifUsed
+        + ' To finish a `helm rollback`, take the update back with `' + variables.rollback + variables.to + '`, and then run'
+        + ' `helm rollback ' + variables.helmRelease[0] + ' REVISION -n ' + variables.helmRelease[1] + '`.'
+        + ' Give the number of the revision that you want, because without one Helm returns to the values that you are leaving'
+      : 'kubectl apply must not change it to ' + variables.wanted + ': ' + variables.pipe + variables.ifUsed + variables.advice)
+  - expression: variables.keepsCopies
+    reason: Forbidden
+    messageExpression: >-
+      'Belay follows this workload through the annotations of its pod template, which belay copies. '
+      + (variables.isHelm
+      ? 'Helm must not remove the copies: run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`'
+      : 'kubectl apply must not remove the copies: ' + variables.pipe)
+  {{- else }}
+  validations:
+  - expression: variables.keepsCopies
     reason: Forbidden
     message: >-
       Belay follows this workload through the annotations of its pod template, which the post-renderer copies. Helm
-      {{ ternary "must not remove" "is removing" (eq $action "Deny") }} the copies: run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`
+      is removing the copies: run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`
   - expression: size(variables.changed) == 0 || '{{ $prefix }}/repo' in variables.dropped
     reason: Forbidden
     messageExpression: >-
       'Belay updates the image of container ' + string(variables.changed[0].name) + ', which runs ' + string(variables.changed[0].image)
-      + '. Helm {{ ternary "must not change" "is changing" (eq $action "Deny") }} it'
+      + '. Helm is changing it'
       + (variables.written.exists(new, new.name == variables.changed[0].name
-        && variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue('').contains('"' + new.image + '"'))
-      {{- if eq $action "Deny" }}
-      ? ', not even in a rollback: upgrade again with `--post-renderer belay`.'
-      {{- else }}
+        && {{ include "belay.isListed" (dict "list" "variables.restorable" "image" "new.image") }})
       ? '. If this undoes an upgrade with `--post-renderer belay`, the operator puts the image back.'
-      {{- end }}
       : ': run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`.'
       + ' If you did, check that belay was given the namespace ' + request.namespace + ' and this cluster.')
       + variables.advice
+  {{- end }}
   {{- if eq $mode "keep" }}
   # A mutating policy cannot warn. It leaves this annotation, by which doctor also recognises the mode.
   - expression: variables.upcoming[?'{{ $prefix }}/kept'].orValue('') != dyn(oldObject).metadata.resourceVersion

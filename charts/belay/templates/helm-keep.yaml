@@ -1,15 +1,15 @@
 {{- /*
 helmGuard=keep: does in the API server what the post-renderer does for followed images and copied settings, so that it also
 happens in a rollback and without the flag.
+
+helmGuard=deny: keeps the running image only in a write that undoes an upgrade with belay. Without this policy, the older image
+starts, and the operator replaces it.
 */ -}}
-{{- if eq (include "belay.helmGuard" .) "keep" }}
-{{- $served := .Capabilities.APIVersions }}
-{{- $api := "admissionregistration.k8s.io/v1" }}
-{{- if not ($served.Has (print $api "/MutatingAdmissionPolicy")) }}
-{{- $api = "admissionregistration.k8s.io/v1beta1" }}
-{{- end }}
-{{- if not ($served.Has (print $api "/MutatingAdmissionPolicy")) }}
-{{- fail "helmGuard=keep needs MutatingAdmissionPolicy of admissionregistration.k8s.io/v1 or v1beta1, which this cluster does not serve: use Kubernetes 1.36, or enable that feature gate and v1beta1 on 1.34 or 1.35, or set helmGuard=warn. For `helm template`, add --api-versions admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}
+{{- $mode := include "belay.helmGuard" . }}
+{{- $api := include "belay.mutatingPolicyApi" . }}
+{{- if or (eq $mode "keep") (and (eq $mode "deny") $api) }}
+{{- if not $api }}
+{{- fail "helmGuard=keep needs MutatingAdmissionPolicy of admissionregistration.k8s.io/v1 or v1beta1, which this cluster does not serve: use Kubernetes 1.36, or enable that feature gate and v1beta1 on 1.34 or 1.35, or set helmGuard=deny. For `helm template`, add --api-versions admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}
 {{- end }}
 {{- $name := printf "%s.helm-keep" (include "belay.clusterWideName" . | replace ":" ".") }}
 {{- $prefix := .Values.annotationPrefix }}
@@ -23,6 +23,10 @@ spec:
   # A webhook may first send the chart's image to the mirror that the running one is from.
   reinvocationPolicy: IfNeeded
   {{- include "belay.helmWrites" . | nindent 2 }}
+  {{- if eq $mode "deny" }}
+  - name: restored
+    expression: variables.undone.filter(old, !('{{ $prefix }}/repo' in variables.dropped))
+  {{- else }}
   - name: ofOldPods
     expression: dyn(oldObject).spec.?jobTemplate.orValue(dyn(oldObject)).spec.template.?metadata.?annotations.orValue({})
   # What admission adds has no owner, so Helm would never change or remove an earlier copy of this policy.
@@ -49,6 +53,7 @@ spec:
           && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue()))
   - name: restored
     expression: variables.changed.filter(old, variables.staysFollowed)
+  {{- end }}
   - name: pod
     expression: "(request.resource.resource == 'cronjobs' ? '/spec/jobTemplate' : '') + '/spec/template/spec/'"
   # One mutation, because the variables of a second one would see the result of the first.
@@ -57,12 +62,14 @@ spec:
     jsonPatch:
       expression: >-
         (has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
+        {{- if eq $mode "keep" }}
         + variables.copied.map(key,
           JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(key), value: variables.ofPods[key]})
         + variables.replaced.map(key,
           JSONPatch{op: 'add', path: '/metadata/annotations/' + jsonpatch.escapeKey(key), value: variables.annotations[key]})
         + variables.ownCopies.filter(key, !(key in variables.ofPods)).map(key,
           JSONPatch{op: 'remove', path: '/metadata/annotations/' + jsonpatch.escapeKey(key)})
+        {{- end }}
         {{- range list "containers" "initContainers" }}
         + variables.restored.filter(old, variables.after.?{{ . }}.orValue([]).exists(new, new.name == old.name)).map(old,
           JSONPatch{op: 'replace', value: old.image, path: variables.pod + '{{ . }}/'

@@ -33,7 +33,7 @@ rules:
 - apiGroups: [belay.dev]
   resources: [releases]
   verbs: [patch]
-{{- if .Values.rbac.editCanRollback }}
+{{- if include "belay.editCanRollback" . }}
 # Writing a policy amounts to creating Rollbacks.
 - apiGroups: [belay.dev]
   resources: [automatedrollbackpolicies]
