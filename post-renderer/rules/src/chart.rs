@@ -5,11 +5,13 @@ use std::{collections::BTreeMap, fmt};
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
-    annotations::{AnnotationKey, Mode},
+    annotations::{AnnotationKey, Approval, Hooks, Mode},
 };
 use belay_ownership::FieldPath;
 use belay_workload::{
-    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind, is_setting,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
+    annotations::{Source, is_unknown},
+    is_setting,
     version::Version,
 };
 use serde_json::Value;
@@ -170,6 +172,23 @@ impl ChartWorkload {
             })
     }
 
+    /// Whether only a person or a CI job can start a minor version, which may need a migration.
+    pub(crate) fn leaves_migrations_to_a_person(&self) -> bool {
+        let approval = self.setting(AnnotationKey::Approval).and_then(|text| text.parse().ok());
+        matches!(approval, Some(Approval::Minor | Approval::All))
+            || self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL)
+    }
+
+    /// The least approval that stops such a version. A fixed tag has no minor versions.
+    pub(crate) fn approval_for_migrations(&self) -> Approval {
+        let source = self.setting(AnnotationKey::Repo).and_then(|text| text.parse::<Source>().ok());
+        if source.is_some_and(|source| source.fixed_tag().is_some()) {
+            Approval::All
+        } else {
+            Approval::Minor
+        }
+    }
+
     pub(crate) fn is_in_group_with(&self, other: &Self) -> bool {
         let group = self.setting(AnnotationKey::Group);
         group.is_some()
@@ -184,6 +203,11 @@ pub fn images_in(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"._-/:@".contains(letter))
         .filter(|word| word.contains('/') && word.contains(':'))
         .filter(|word| tag_of(word).is_some_and(|tag| Version::find(&tag).is_some()))
+}
+
+/// Whether the operator takes an annotation of this name for a setting, or stops at it.
+pub fn is_read_by_operator(prefix: &AnnotationPrefix, name: &str) -> bool {
+    is_setting(name) || is_unknown(prefix, name)
 }
 
 /// Collects Belay's annotations, without their prefix. `template_path` is the dotted path of the
@@ -206,7 +230,7 @@ fn collect_settings(
     let mut settings = BTreeMap::new();
     for (key, value) in sources.into_iter().filter_map(Value::as_object).flatten() {
         if let Some(name) = prefix.strip(key)
-            && is_setting(name)
+            && is_read_by_operator(prefix, name)
             && let Some(value) = value.as_str()
         {
             settings.insert(name.to_owned(), value.to_owned());
@@ -252,11 +276,30 @@ pub struct Chart<'a> {
 impl<'a> Chart<'a> {
     /// The template of the migration that runs before the updates of a workload or its group.
     pub fn migration(self, workload: &'a ChartWorkload) -> Option<&'a str> {
-        let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
-        [workload]
-            .into_iter()
-            .chain(members)
-            .find_map(|member| member.setting(AnnotationKey::Before))
+        self.members(workload).find_map(|member| member.setting(AnnotationKey::Before))
+    }
+
+    /// Whether a workload or its group says that its updates need not run the chart's hooks.
+    pub(crate) fn skips_hooks(self, workload: &'a ChartWorkload) -> bool {
+        let skip = Some(Hooks::Skip.as_str());
+        self.members(workload).any(|member| member.setting(AnnotationKey::Hooks) == skip)
+    }
+
+    /// A workload, and then the other members of its group.
+    pub(crate) fn members(
+        self,
+        workload: &'a ChartWorkload,
+    ) -> impl Iterator<Item = &'a ChartWorkload> {
+        let others = self.workloads.iter().filter(move |other| {
+            other.runs == Runs::Always
+                && workload.is_in_group_with(other)
+                && !workload.is_same_object(other)
+        });
+        [workload].into_iter().chain(others)
+    }
+
+    pub(crate) fn upgrade_hooks(self) -> impl Iterator<Item = &'a ChartWorkload> {
+        self.workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades)
     }
 
     /// Formats an annotation as a line of a values file, between backticks.
@@ -281,14 +324,16 @@ impl<'a> Chart<'a> {
             return format!("let {applier} deploy each version, with `{option}`");
         }
 
-        let advice = format!("deploy minor and major versions with {applier} and `{option}`");
-        if matches!(workload.setting(AnnotationKey::Approval), Some("minor" | "all")) {
+        let approval = workload.approval_for_migrations();
+        let versions = if approval == Approval::All { "new" } else { "minor and major" };
+        let advice = format!("deploy {versions} versions with {applier} and `{option}`");
+        if workload.leaves_migrations_to_a_person() {
             return format!("{advice}, instead of approving them");
         }
 
         format!(
             "add {} wherever {} is, and {advice}",
-            self.annotation_line(AnnotationKey::Approval, "minor"),
+            self.annotation_line(AnnotationKey::Approval, approval.as_str()),
             self.prefix.key(AnnotationKey::Repo),
         )
     }

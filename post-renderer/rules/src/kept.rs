@@ -12,7 +12,7 @@ use belay_workload::{
     order::Order,
 };
 
-pub use super::versions::{compare, is_higher, is_same_product, is_same_version};
+pub use super::versions::{compare, is_higher, is_same_product, is_same_version, names_image};
 pub(crate) use super::versions::{
     has_pinned_tag, has_version, is_pinned, rank, without_needless_digest,
 };
@@ -40,6 +40,10 @@ pub struct KeptImage {
     pub group: Option<String>,
     /// Whether the chart has changed the image since the deployed revision.
     pub change: ChartChange,
+    /// The chart's image in the deployed revision, if that is known.
+    pub earlier: Option<String>,
+    /// Whether the live image is the chart's from an upgrade that has failed.
+    pub is_from_failed_upgrade: bool,
     pub chart_tag: ChartTag,
     /// The order of its target's versions.
     pub order: Order,
@@ -73,17 +77,11 @@ impl KeptImage {
     /// Returns a message if the chart has changed the image, or names a higher version, and that is
     /// not applied. There is none for a placeholder that is not an image reference, which was never
     /// meant to run.
-    ///
-    /// `unapproved` are the target's versions that wait for an approval.
-    pub(crate) fn describe_override(
-        &self,
-        unapproved: &[String],
-        settings: &Settings,
-    ) -> Option<String> {
+    pub(crate) fn describe_override(&self, how_to_run: &str, applier: Applier) -> Option<String> {
         if self.chart_tag == ChartTag::CatchingUp {
             return None;
         }
-        let source = settings.applier.source();
+        let source = applier.source();
         let doubt = match &self.change {
             ChartChange::No if !self.is_behind_chart() => return None,
             _ if self.chart_tag == ChartTag::MayBeCatchingUp => {
@@ -104,10 +102,12 @@ impl KeptImage {
             return None;
         }
         let live = parse_image(running);
-        if let Some(live) = &live
-            && live.repository() != chart.repository()
-        {
-            return Some(self.repository_warning(&chart, live, settings.applier));
+        if !has_same_repository(wanted, running) {
+            return Some(format!(
+                "{}: the {source}'s image {wanted} is overridden by the live {running}. {}",
+                self.workload_name(),
+                self.how_to_move(applier),
+            ));
         }
 
         let overridden = match (chart.tag(), live.as_ref().and_then(ImageRef::tag)) {
@@ -118,9 +118,7 @@ impl KeptImage {
             }
             _ => format!("image {wanted} is overridden by the live {running}"),
         };
-        let waiting = unapproved.iter().find(|tag| self.is_charts_version(tag));
-        let advice = self.how_to_run_chart_image(waiting.map(String::as_str), settings);
-        Some(format!("{}: the {source}'s {overridden}{doubt}. {advice}", self.workload_name()))
+        Some(format!("{}: the {source}'s {overridden}{doubt}. {how_to_run}", self.workload_name()))
     }
 
     /// Whether a tag names the chart's version, however it is spelled.
@@ -131,8 +129,14 @@ impl KeptImage {
         tag_of(&self.chart) == Some(tag) || order == Some(Ordering::Equal)
     }
 
-    /// Says how to run the chart's image. `waiting` is its version, if that waits for an approval.
-    fn how_to_run_chart_image(&self, waiting: Option<&str>, settings: &Settings) -> String {
+    /// Says how to run the chart's image. `unapproved` are the target's versions that wait for an
+    /// approval.
+    pub(crate) fn how_to_run_chart_image(
+        &self,
+        unapproved: &[String],
+        settings: &Settings,
+    ) -> String {
+        let waiting = unapproved.iter().find(|tag| self.is_charts_version(tag));
         let flags =
             format!("-n {}{}", quote(&self.namespace), settings.cluster_flags.for_kubectl());
         // If the chart has several images, `--accept-image` without a workload's name is certain
@@ -160,8 +164,8 @@ impl KeptImage {
             ),
             // `rollback --to` knows only the versions that have run under Belay.
             (Some(target), None) if !self.is_behind_chart() => format!(
-                "To run the {source}'s image, {steps}. To go back to the last healthy version, use \
-                 `kubectl release rollback {target} {flags}`"
+                "To go back to the last healthy version, use `kubectl release rollback {target} \
+                 {flags}`. To run the {source}'s image, {steps}"
             ),
             _ if self.chart_tag == ChartTag::Healthy => format!(
                 "The workload was rolled back from that version, so set the {source}'s tag to the \
@@ -187,25 +191,32 @@ impl KeptImage {
         Some(format!("kubectl release deploy {target} {}{force} {flags}", quote(&tag)))
     }
 
-    /// Warns that the chart moves the image to another repository. The advice uses the running tag,
-    /// so that the move changes no version.
-    fn repository_warning(&self, chart: &ImageRef, live: &ImageRef, applier: Applier) -> String {
+    /// Says how to move the image to the chart's repository. The advice uses the running tag, so
+    /// that the move changes no version.
+    pub(crate) fn how_to_move(&self, applier: Applier) -> String {
         let source = applier.source();
-        let set_tag = match live.tag() {
-            Some(tag) if chart.tag() != Some(tag) => {
+        let set_tag = match tag_of(&self.live) {
+            Some(tag) if tag_of(&self.chart).as_ref() != Some(&tag) => {
                 format!("set the {source}'s tag to {tag} and ")
             }
             _ => String::new(),
         };
+        let repository = parse_image(&self.chart).map(|chart| chart.repository().to_string());
         format!(
-            "{}: the {source}'s image {} is overridden by the live {}. To move it to {}, \
-             {set_tag}{}",
-            self.workload_name(),
-            self.chart.trim(),
-            self.live,
-            chart.repository(),
+            "To move it to {}, {set_tag}{}",
+            repository.unwrap_or_default(),
             applier.accept_advice(None),
         )
+    }
+
+    /// Whether one step, such as an approval, takes both images to the chart's version.
+    pub(crate) fn moves_with(&self, other: &Self) -> bool {
+        let is_same_workload = self.kind == other.kind && self.name == other.name;
+        let is_same_group = self.group.is_some() && self.group == other.group;
+        self.namespace == other.namespace
+            && (is_same_workload || is_same_group)
+            && tag_of(&self.chart) == tag_of(&other.chart)
+            && tag_of(&self.live) == tag_of(&other.live)
     }
 }
 
@@ -401,6 +412,10 @@ mod tests {
 
     const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image`";
 
+    fn warning(kept: &KeptImage, unapproved: &[String], settings: &Settings) -> Option<String> {
+        kept.describe_override(&kept.how_to_run_chart_image(unapproved, settings), settings.applier)
+    }
+
     fn image(tag: &str) -> String {
         format!("acme/till:{}", tag.replace('#', &format!("@sha256:{}", "c".repeat(63))))
     }
@@ -438,11 +453,11 @@ mod tests {
         let cluster_flags = belay_api::shell::ClusterFlags::default().with("context", None, ["a"]);
         let settings = Settings { cluster_flags, ..Settings::default() };
 
-        let line = kept.describe_override(&[], &settings);
+        let line = warning(&kept, &[], &settings);
         assert!(line.as_ref().is_none_or(|line| line.contains(ACCEPT_ADVICE)), "{line:?}");
 
         let approve = "`kubectl release approve tills v4.10.0 -n shop --context=a`";
-        let waiting = kept.describe_override(&["v4.10.0".to_owned()], &settings);
+        let waiting = warning(&kept, &["v4.10.0".to_owned()], &settings);
         let is_waiting = line.is_some() && kept.is_behind_chart();
         assert_eq!(waiting.is_some_and(|line| line.contains(approve)), is_waiting);
 
@@ -475,7 +490,7 @@ mod tests {
             ..KeptImage::default()
         };
 
-        let line = kept.describe_override(&[], &Settings::default()).unwrap();
+        let line = warning(&kept, &[], &Settings::default()).unwrap();
 
         let (before_accept, _) = line.split_once(ACCEPT_ADVICE).unwrap();
         let mut quoted = before_accept.split('`');
@@ -492,7 +507,7 @@ mod tests {
             ..KeptImage::default()
         };
 
-        let line = kept.describe_override(&[], &Settings::default()).unwrap();
+        let line = warning(&kept, &[], &Settings::default()).unwrap();
 
         let advice =
             format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT_ADVICE}");

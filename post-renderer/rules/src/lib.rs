@@ -8,6 +8,7 @@
 //!   chart has changed the field.
 //! - [`review`] looks at a [`chart`] as a whole, [`rollout`] at the live pods, and [`rollback`] at
 //!   a later rollback. They only give advice.
+//! - [`refusal`] finds the upgrades that would run the wrong version or skip its migration.
 //! - [`mark`], [`handover`] and [`loan`] say what `belay` itself writes to the cluster.
 //!
 //! Every function here is pure. This crate is internal to Belay's programs.
@@ -37,6 +38,7 @@ mod question;
 mod random;
 pub mod record;
 pub mod recreated;
+pub mod refusal;
 pub mod replicas;
 mod report;
 pub mod review;

@@ -102,6 +102,13 @@ impl Record {
             .any(|source| source.contains(BELAY_IMAGE) || looks_up_containers(source))
     }
 
+    /// Whether any template names `belay-image`. A hook may get its image through a helper in
+    /// another file, so its own template does not tell.
+    pub fn uses_belay_image(&self) -> bool {
+        let mut templates = self.templates.keys().filter_map(|path| self.template(path));
+        templates.any(|template| template.contains(BELAY_IMAGE))
+    }
+
     /// The chart as `helm list` shows it, such as `web-2.4.0`.
     pub fn chart_and_version(&self) -> String {
         format!("{}-{}", self.chart, self.chart_version)

@@ -13,7 +13,10 @@ pub mod skew;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{
+    NamedValue as _,
+    annotations::{AnnotationKey, Hooks, Mode},
+};
 use belay_workload::{
     AppliedContainers, WorkloadKind,
     annotations::{self, AnnotatedWorkload, EnabledFeatures, ParsedAnnotations},
@@ -58,6 +61,8 @@ pub struct Hint {
     pub fix: String,
     /// Whether it rests on a guess, or on something that the user may have accepted.
     pub is_note: bool,
+    /// Whether `belay` refuses the chart for it.
+    pub is_refused: bool,
 }
 
 /// Identifies a hint across revisions.
@@ -71,7 +76,8 @@ struct HintCause<'h> {
 
 impl Hint {
     fn new(topic: Topic, workload: &ChartWorkload, problem: String, fix: String) -> Self {
-        Self { topic, workload: workload.to_string(), problem, fix, is_note: false }
+        let workload = workload.to_string();
+        Self { topic, workload, problem, fix, is_note: false, is_refused: false }
     }
 
     fn cause(&self) -> HintCause<'_> {
@@ -270,8 +276,17 @@ impl<'a> Chart<'a> {
 
         let hint = |problem, fix| Hint::new(Topic::InvalidSetting, workload, problem, fix);
         let container_key = self.prefix.key(AnnotationKey::Container);
+        let names = workload.settings.keys().map(String::as_str);
+        let unknown = annotations::unknown_annotations(self.prefix, names);
+
         let mut hints = Vec::new();
         for problem in &problems {
+            if unknown.contains(problem) {
+                let fix = format!("Correct that in {}", self.applier.place_of_settings());
+                hints.push(Hint { is_refused: true, ..hint(problem.to_string(), fix) });
+                continue;
+            }
+
             let mut fix = "Correct that".to_owned();
             if problem.key == container_key
                 && let Some(likely) = likely_containers(workload)
@@ -335,38 +350,41 @@ impl<'a> Chart<'a> {
 
         let other = followed_image(workload).or_else(|| images.clone().next())?;
         let problem = format!("its settings follow {repo}, but it runs {other}");
-        // If the user pasted a line for this workload into annotations that all workloads share, it
-        // would break the others.
-        let fix = if source_image.is_some() {
-            let place = match self.applier {
-                Applier::Helm => ", each in its own podAnnotations",
-                Applier::Kubectl => "",
-            };
-            format!(
-                "It would get the application's tags, or hold up its group. Give the settings only \
-                 to the application's workloads{place}"
-            )
-        } else {
-            let line = self.annotation_line(AnnotationKey::Image, other.repository().spelled());
-            format!(
+        let line = self.annotation_line(AnnotationKey::Image, other.repository().spelled());
+        if source_image.is_none() {
+            let fix = format!(
                 "If that is a copy of the same product, set {line}. Otherwise remove the settings"
-            )
+            );
+            return Some(Hint::new(Topic::OtherProduct, workload, problem, fix));
+        }
+
+        // If the user pasted that line into annotations that all workloads share, it would break
+        // the others.
+        let place = match self.applier {
+            Applier::Helm => ", each in its own podAnnotations",
+            Applier::Kubectl => "",
         };
-        Some(Hint::new(Topic::OtherProduct, workload, problem, fix))
+        let fix = format!(
+            "It would get the application's tags, or hold up its group. Give the settings only to \
+             the application's workloads{place}. If that source does release this image, give only \
+             this workload {line}"
+        );
+        // A tag pattern selects one of several products, each with versions of its own.
+        let is_refused = workload.is_followable()
+            && workload.setting(AnnotationKey::Mode) != Some(Mode::Observe.as_str())
+            && workload.setting(AnnotationKey::TagPattern).is_none();
+        Some(Hint { is_refused, ..Hint::new(Topic::OtherProduct, workload, problem, fix) })
     }
 
     /// Finds the hooks that Belay's updates would skip. Returns `None` if no hook has an image that
-    /// the workload or its group follows, or if they have a migration.
+    /// the workload or its group follows, if they have a migration, or if they skip hooks.
     pub fn skipped_hook_hint(self, workload: &'a ChartWorkload) -> Option<Hint> {
-        let members = self.workloads.iter().filter(|other| workload.is_in_group_with(other));
-        let followed: Vec<_> =
-            members.chain([workload]).flat_map(ChartWorkload::followed).collect();
-        let hooks = self.workloads.iter().filter(|hook| {
-            hook.runs == Runs::AtUpgrades
-                && followed.iter().any(|container| hook.runs_a_version_of(&container.image))
+        let followed: Vec<_> = self.members(workload).flat_map(ChartWorkload::followed).collect();
+        let hooks = self.upgrade_hooks().filter(|hook| {
+            followed.iter().any(|container| hook.runs_a_version_of(&container.image))
         });
         let hooks: Vec<_> = hooks.map(ChartWorkload::short_name).collect();
-        if hooks.is_empty() || self.migration(workload).is_some() {
+        if hooks.is_empty() || self.migration(workload).is_some() || self.skips_hooks(workload) {
             return None;
         }
 
@@ -378,9 +396,10 @@ impl<'a> Chart<'a> {
         );
         let fix = format!(
             "If a hook migrates data, {}. Or copy its Job into a suspended CronJob, and name that \
-             in {}",
+             in {}. If no version needs the {noun}, add {}",
             self.how_to_deploy_with_helm(workload),
             self.prefix.key(AnnotationKey::Before),
+            self.annotation_line(AnnotationKey::Hooks, Hooks::Skip.as_str()),
         );
         Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
     }

@@ -61,6 +61,8 @@ pub struct Settings {
     /// `--accept-repository`: the chart may move a followed image to another repository.
     pub accept_repository: bool,
     pub accept_image: AcceptImage,
+    /// Whether Belay follows a workload of the chart after this run.
+    pub is_any_followed: bool,
     /// Whether the chart gives its followed containers more than one image.
     pub has_several_images: bool,
     /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
@@ -90,6 +92,7 @@ impl Default for Settings {
             release_namespace: None,
             accept_repository: false,
             accept_image: AcceptImage::No,
+            is_any_followed: false,
             has_several_images: false,
             helm_hides_hooks: false,
             take_ownership: false,

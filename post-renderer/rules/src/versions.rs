@@ -53,6 +53,17 @@ pub fn is_same_version(left: &str, right: &str) -> bool {
     left == right || is_pinned(left, right) || is_pinned(right, left)
 }
 
+/// Whether the chart's image asks for nothing else than the one that runs, whichever registry
+/// serves that. A chart may render only the tag or only the digest.
+pub fn names_image(chart: &str, running: &str) -> bool {
+    let Some(wanted) = parse_image(chart) else { return false };
+    let Some(live) = parse_image(running) else { return false };
+    match (wanted.digest(), live.digest()) {
+        (Some(wanted), Some(live)) => wanted == live,
+        _ => wanted.tag().unwrap_or("latest") == live.tag().unwrap_or("latest"),
+    }
+}
+
 /// Shortens an image for a message that compares it with `other`. The digest is left out if the
 /// tags already tell the two apart.
 pub(crate) fn without_needless_digest<'i>(image: &'i str, other: &str) -> &'i str {

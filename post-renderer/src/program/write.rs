@@ -89,8 +89,7 @@ async fn wait_for_controllers(run: &Run<'_>, cluster: &Cluster, marked: &[&Workl
     let _ = timeout(cli.timeout / 5, concurrently(waits)).await;
 }
 
-/// Writes the annotation `helm-upgrade`. A failure is only a warning, except with `--strict`.
-/// Returns the workloads that have got it.
+/// Writes the annotation `helm-upgrade`. Returns the workloads that have got it.
 async fn mark_upgrade<'a>(
     run: &Run<'_>,
     cluster: &Cluster,
@@ -104,23 +103,15 @@ async fn mark_upgrade<'a>(
 
     let mut marked = Vec::new();
     for (workload, result) in concurrently(requests).await {
-        let Err(error) = result else {
-            report.notes.push(format!(
-                "{workload}: belay wrote the annotation {name}, so that a rollback of this upgrade \
-                 leaves the version that runs now"
-            ));
-            marked.push(workload);
-            continue;
-        };
-
-        let warning = format!(
-            "write the annotation {name} on {workload}: {error}. Without it, a rollback of this \
-             upgrade may bring an old image back for good"
-        );
-        if run.context.cli.strict {
-            return Err(WriteError::Strict { warning });
+        if let Err(cause) = result {
+            return Err(WriteError::NotMarked { workload: workload.to_string(), name, cause });
         }
-        report.warn([warning]);
+
+        report.notes.push(format!(
+            "{workload}: belay wrote the annotation {name}, so that a rollback of this upgrade \
+             leaves the version that runs now"
+        ));
+        marked.push(workload);
     }
     Ok(marked)
 }

@@ -3,13 +3,7 @@
 //! People do what this message says, so it looks at the whole chart. An approval or a `deploy`
 //! starts a version without the chart's hooks, so neither is offered if a hook may migrate data.
 
-use crate::{
-    Settings,
-    chart::{Chart, ChartWorkload, Runs},
-    history::ChartChange,
-    kept::KeptImage,
-    tag_of,
-};
+use crate::{Settings, chart::Chart, kept::KeptImage};
 
 /// The warning that the chart's change of an image is not applied.
 #[derive(Debug)]
@@ -33,12 +27,14 @@ impl Chart<'_> {
     ) -> Vec<Override<'k>> {
         let mut overrides: Vec<Override<'_>> = Vec::new();
         for image in kept {
-            let Some(warning) = self.warning_for(image, unapproved(image), settings) else {
+            let how_to_run = self.how_to_run(image, unapproved(image), settings);
+            let Some(warning) = image.describe_override(&how_to_run, settings.applier) else {
                 continue;
             };
             let is_harmful = image.is_new_request();
-            let Some(earlier) =
-                overrides.iter_mut().find(|earlier| moves_with(image, earlier.image))
+            let Some(earlier) = overrides
+                .iter_mut()
+                .find(|earlier| image.is_behind_chart() && image.moves_with(earlier.image))
             else {
                 overrides.push(Override { image, warning, is_harmful, others: Vec::new() });
                 continue;
@@ -51,63 +47,34 @@ impl Chart<'_> {
             }
         }
 
-        for Override { image, warning, others, .. } in &mut overrides {
+        for Override { warning, others, .. } in &mut overrides {
             others.dedup();
             if !others.is_empty() {
                 *warning =
                     format!("{warning}. That also covers {} in its group", others.join(", "));
             }
-            // With an unchanged chart, `skew` names the hook.
-            if settings.helm_hides_hooks
-                && image.is_behind_chart()
-                && image.change != ChartChange::No
-            {
-                let hooks = self.describe_hooks(image, kept);
-                *warning = format!(
-                    "{warning}. Helm 3 hides hooks from post-renderers, so the chart's version \
-                     still runs in {hooks}"
-                );
-            }
         }
         overrides
     }
 
-    /// Names the hooks that run this image, or an image that moves with it. Under Helm 3, only the
-    /// hooks of the deployed revision are known.
-    fn describe_hooks(self, image: &KeptImage, kept: &[KeptImage]) -> String {
-        let moving: Vec<_> = kept.iter().filter(|other| moves_with(other, image)).collect();
-        let names: Vec<_> = self
-            .workloads
-            .iter()
-            .filter(|hook| hook.runs == Runs::AtUpgrades)
-            .filter(|hook| moving.iter().any(|other| hook.runs_a_version_of(&other.chart)))
-            .map(ChartWorkload::short_name)
-            .collect();
-        if names.is_empty() {
-            return "any hook of this image".to_owned();
-        }
-        format!("the hook {}", names.join(" and the hook "))
-    }
-
-    fn warning_for(
+    /// Says how to run the chart's image in place of a kept one.
+    pub(crate) fn how_to_run(
         self,
         image: &KeptImage,
         unapproved: &[String],
         settings: &Settings,
-    ) -> Option<String> {
+    ) -> String {
         if !self.update_skips_a_hook(image) {
-            return image.describe_override(unapproved, settings);
+            return image.how_to_run_chart_image(unapproved, settings);
         }
 
-        // The warning then advises only `--accept-image`, which runs the hooks.
+        // The advice then is only `--accept-image`, which runs the hooks.
         let only_by_helm = KeptImage { can_deploy: false, ..image.clone() };
-        let warning = only_by_helm.describe_override(&[], settings)?;
+        let advice = only_by_helm.how_to_run_chart_image(&[], settings);
         if unapproved.is_empty() || !image.is_behind_chart() {
-            return Some(warning);
+            return advice;
         }
-        Some(format!(
-            "{warning}. Do not approve that version instead, which skips the chart's hooks"
-        ))
+        format!("{advice}. Do not approve that version instead, which skips the chart's hooks")
     }
 
     fn update_skips_a_hook(self, image: &KeptImage) -> bool {
@@ -116,26 +83,18 @@ impl Chart<'_> {
     }
 }
 
-/// Whether one step, such as an approval, takes both images up to the chart's version.
-fn moves_with(image: &KeptImage, other: &KeptImage) -> bool {
-    let is_same_workload = image.kind == other.kind && image.name == other.name;
-    let is_same_group = image.group.is_some() && image.group == other.group;
-    image.namespace == other.namespace
-        && (is_same_workload || is_same_group)
-        && image.is_behind_chart()
-        && tag_of(&image.chart) == tag_of(&other.chart)
-        && tag_of(&image.live) == tag_of(&other.live)
-}
-
 #[cfg(test)]
 mod tests {
     use belay_api::AnnotationPrefix;
-    use belay_workload::order::Order;
     use rstest::rstest;
 
     use super::*;
-    use crate::Applier;
-    use crate::{chart::tests::workloads, chart_tag::ChartTag, review::skew::Advice};
+    use crate::{
+        Applier,
+        chart::{Runs, tests::workloads},
+        history::ChartChange,
+        review::skew::Advice,
+    };
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]
@@ -150,18 +109,13 @@ mod tests {
          Deployment web @repo=acme/till @group=g app=:4.5; hook schema run=:4.5",
         "hooks. That also covers web in its group"
     )]
-    #[case::a_hook_under_helm_3(
-        "Deployment web FOLLOW app=:4.5; hook hidden run=:4.2",
-        "the chart's version still runs in the hook Job hidden"
-    )]
     #[case::an_argument(
         "Deployment api @repo=acme/till @group=g app=r.example/api:4.5; \
          Deployment web @repo=acme/till @group=g app=:4.5 --image=r.example/runner:4.5",
         "in its group. Deployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
     )]
     fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
-        let settings =
-            Settings { helm_hides_hooks: chart.contains("hidden"), ..Settings::default() };
+        let settings = Settings::default();
         let workloads = workloads(chart);
         let long_running = workloads.iter().filter(|workload| workload.runs == Runs::Always);
         let kept = long_running.map(|workload| KeptImage {
@@ -175,8 +129,7 @@ mod tests {
             can_deploy: true,
             group: workload.settings.get("group").cloned(),
             change: ChartChange::Yes,
-            chart_tag: ChartTag::Untried,
-            order: Order::default(),
+            ..KeptImage::default()
         });
         let prefix = AnnotationPrefix::default();
         let chart =

@@ -166,20 +166,12 @@ fn without_repository(image: &str) -> &str {
 /// Warns about a hook that Helm 3 hides from the post-renderer, and that therefore gets the chart's
 /// image instead of a kept one. `hook` comes from the deployed revision, so it may have an earlier
 /// version.
-///
-/// If this very upgrade raises the chart's version, [`Chart::find_overrides`] names the hook
-/// instead.
-///
-/// [`Chart::find_overrides`]: crate::chart::Chart::find_overrides
 pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
             && hook.runs_a_version_of(&kept.chart)
     })?;
-    if kept.is_behind_chart() && kept.change != ChartChange::No {
-        return None;
-    }
 
     let accept = if kept.is_behind_chart() {
         format!(", or {}", Applier::Helm.accept_advice(None))
@@ -204,7 +196,6 @@ pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<
 #[cfg(test)]
 mod tests {
     use belay_api::AnnotationPrefix;
-    use belay_workload::order::Order;
     use rstest::rstest;
 
     use super::*;
@@ -250,11 +241,8 @@ mod tests {
             chart: workloads[0].containers[0].image.clone(),
             live: "r.example/till:4.2".to_owned(),
             target: Some("web".to_owned()),
-            can_deploy: false,
-            group: None,
             change: ChartChange::Yes,
-            chart_tag: ChartTag::Untried,
-            order: Order::default(),
+            ..KeptImage::default()
         }];
         let prefix = AnnotationPrefix::default();
         let chart = Chart {

@@ -16,7 +16,9 @@ use belay_workload::{
 use serde_json::Value;
 
 use super::{Danger, Removal, RemovedWorkload};
-use crate::{ImageQuestion, Settings, kept::is_higher, record::Record, tag_of};
+use crate::{
+    ImageQuestion, Settings, kept::is_higher, record::Record, refusal::save_versions, tag_of,
+};
 
 /// A running image that an accepted one replaces, or has replaced in a failed upgrade.
 #[derive(Debug)]
@@ -125,7 +127,16 @@ pub fn how_to_go_back_by_upgrade(
     let commands = commands_to_return(replaced, settings).join(" && ");
     let first = if commands.is_empty() { String::new() } else { format!("run `{commands}`, and ") };
     let revision = describe_revision(record, settings);
-    format!("to go back, do not use `helm rollback`: {first}upgrade with belay to {revision}")
+    // The old values alone may lower the chart's tag from the running one, which `belay` refuses.
+    let versions = if settings.is_any_followed {
+        let command = save_versions(&record.name, &record.namespace, settings);
+        format!(", followed by the file from `{command}`")
+    } else {
+        String::new()
+    };
+    format!(
+        "to go back, do not use `helm rollback`: {first}upgrade with belay to {revision}{versions}"
+    )
 }
 
 /// The commands that bring the earlier images back.

@@ -1,8 +1,10 @@
 //! Step 4: looks for harm in what Helm is about to apply. Some checks send dry runs.
 
+mod chart;
+mod downgrade;
 mod newline;
 mod record_size;
-mod rename;
+mod refusal;
 mod replacement;
 mod review;
 mod rollback;
@@ -23,8 +25,8 @@ use crate::{
     report::Report,
 };
 
-/// Runs the checks that need the edited manifests. Most of them only warn. Returns what to say
-/// if an image cannot be lent after all.
+/// Runs the checks that need the edited manifests. Returns what to say if an image cannot be lent
+/// after all.
 pub(super) fn check_output(
     run: &Run<'_>,
     reader: &Reader,
@@ -33,16 +35,16 @@ pub(super) fn check_output(
     output: &[u8],
     report: &mut Report,
 ) -> Result<Vec<AvoidedFailure>, RunError> {
+    let workloads = chart::workloads_to_review(run, decisions);
+    let chart = workloads.as_deref().map(|workloads| chart::view(run, workloads));
+    refusal::check(run, reader, related, decisions, chart, report)?;
+
     let avoided =
         rollback::RollbackCheck { run, reader, related, decisions }.check(output, report)?;
     report.warn(record_size::find_warning(run.observed, &decisions.fields, output));
-    // Only Helm 4 cuts the last newline off a document before it runs a post-renderer.
-    if run.is_helm_4 {
-        report.warn(newline::find_warnings(run));
+    if let Some(chart) = chart {
+        review::review_chart(run, related, decisions, chart, report);
     }
-    report.warn(replacement::find_warnings(run));
-    rename::check(run, reader, decisions, report);
-    review::review_chart(run, related, decisions, report);
     report.hint(rollout::find_hints(run, decisions));
     Ok(avoided)
 }

@@ -1,4 +1,4 @@
-//! Warns if Helm 4 has cut the last newline off a block of text at the end of a document.
+//! Finds a block of text at the end of a document whose last newline Helm 4 has cut off.
 //!
 //! Helm does that only when it runs a post-renderer, and passes on `|-` where the chart has `|`. So
 //! adding `belay` could change a configuration file in a ConfigMap.
@@ -6,13 +6,14 @@
 use std::cell::LazyCell;
 
 use belay_ownership::{Element, FieldPath};
-use belay_render_rules::ObjectName;
+use belay_render_rules::{ObjectName, refusal::Refusal};
 use serde_json::Value;
 
 use crate::{
     cluster::ObjectRef,
     helm::Invocation,
     program::read::Run,
+    report::Report,
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
@@ -20,7 +21,14 @@ use crate::{
 /// only a file that does not end with a newline.
 const CUTTING_VERSIONS: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
 
-pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -> Vec<String> {
+/// Refuses a loss that a newer Helm avoids, and warns of the others. For those, the user of a public
+/// chart would have no way through.
+pub(super) fn check(run: &Run<'_>, report: &mut Report) -> Vec<Refusal> {
+    let Run { context, manifest, observed, .. } = run;
+    if !run.is_helm_4 {
+        return Vec::new();
+    }
+
     let objects = manifest.parse_objects(ends_in_a_cut_block).objects;
     if objects.is_empty() {
         return Vec::new();
@@ -36,27 +44,35 @@ pub(super) fn find_warnings(Run { context, manifest, observed, .. }: &Run<'_>) -
         CUTTING_VERSIONS.contains(&numbers)
     });
 
-    let mut warnings = Vec::new();
+    let mut refusals = Vec::new();
     for object in &objects {
         let Some((path, text)) = last_text(&object.value) else { continue };
         let previous = history.as_ref().ok().and_then(|history| history.find(&object.value).ok());
         // The deployed revision shows whether the text had a newline. Without one to compare with,
         // only Helm's version can tell, and that is asked last because it runs Helm again.
-        let verb = match previous.and_then(|previous| previous.stored_text(&path)) {
-            Some(before) if before.ends_with('\n') && !text.ends_with('\n') => "loses",
-            None if template_continues(manifest, object.document) && *helm_cuts => "may lose",
+        let is_certain = match previous.and_then(|previous| previous.stored_text(&path)) {
+            Some(before) if before.ends_with('\n') && !text.ends_with('\n') => true,
+            None if template_continues(manifest, object.document) && *helm_cuts => false,
             _ => continue,
         };
 
         let ObjectRef { kind, namespace, name, .. } = observed.object_ref(object);
-        let object_name = ObjectName { kind, namespace, name };
-        warnings.push(format!(
-            "{path} of {object_name} {verb} its last newline. Unless the chart says `|-`, Helm \
-             cut it before belay ran: put a comment line below that text in the template, or use \
-             Helm 4.2.4 or newer and end the file with a newline"
-        ));
+        let verb = if is_certain { "loses" } else { "may lose" };
+        let loss = Refusal {
+            object: ObjectName { kind, namespace, name }.to_string(),
+            problem: format!("{path} {verb} its last newline"),
+            fix: "Unless the chart says `|-`, Helm cut it before belay ran: put a comment line \
+                  below that text in the template, or use Helm 4.2.4 or newer and end the file \
+                  with a newline"
+                .to_owned(),
+        };
+        if is_certain && *helm_cuts {
+            refusals.push(loss);
+        } else {
+            report.warn([loss.to_string()]);
+        }
     }
-    warnings
+    refusals
 }
 
 /// Whether the next document comes from the same template file.

@@ -13,7 +13,7 @@ use crate::{
 
 /// Whether the chart has changed a container's image since the deployed revision. A change to
 /// `live`, if that is given, does not count.
-pub(super) fn change_in_chart(
+pub(crate) fn change_in_chart(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
     workload: &Workload<'_>,
@@ -44,6 +44,37 @@ pub(super) fn change_in_chart(
         return ChartChange::No;
     }
     change_of(&container.full_name())
+}
+
+/// The chart's image in the deployed revision. Of a long image, a comment has only a digest, which
+/// still shows whether that was the `live` one.
+pub(super) fn earlier_image<'a>(
+    workload: &Workload<'a>,
+    container: &Container,
+    live: &'a str,
+) -> Option<&'a str> {
+    if let Some(earlier) = workload.earlier_chart_image(container) {
+        return Some(earlier);
+    }
+
+    let path = workload.scanned.kind.image_path(&container.full_name());
+    let previous = workload.previous.as_ref().ok()?;
+    previous.has_rendered(&path, &live.into()).then_some(live)
+}
+
+/// Whether the last upgrade has failed, and has left its own image running.
+pub(super) fn is_from_failed_upgrade(
+    workload: &Workload<'_>,
+    container: &Container,
+    live: &str,
+) -> bool {
+    let path = workload.scanned.kind.image_path(&container.full_name());
+    let newest = workload.revisions.last().and_then(|newest| newest.rendered_text(&path));
+    let names_live = |image: &str| kept::names_image(image, live);
+
+    workload.may_run_failed_upgrade(container)
+        && newest.is_some_and(names_live)
+        && !workload.earlier_chart_image(container).is_some_and(names_live)
 }
 
 /// Whether the chart's image has been healthy on this workload, which now runs `live`.

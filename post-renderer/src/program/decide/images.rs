@@ -13,7 +13,7 @@ use belay_workload::order::Order;
 
 use super::{
     ChartValueComment, FieldLocation, accept,
-    change::{change_in_chart, classify_tag},
+    change::{change_in_chart, classify_tag, earlier_image, is_from_failed_upgrade},
     preview,
 };
 use crate::{
@@ -349,6 +349,8 @@ fn kept_image<'a>(
         can_deploy: !workload.is_only_observed() && !workload.follows_fixed_tag(),
         group: upcoming_group(workload, container).map(str::to_owned),
         change: change_in_chart(run, related, workload, container, Some(live)),
+        earlier: earlier_image(workload, container, live).map(str::to_owned),
+        is_from_failed_upgrade: is_from_failed_upgrade(workload, container, live),
         chart_tag: classify_tag(related, workload, container, live),
         order: related.order_of(workload),
     })

@@ -20,6 +20,7 @@ use belay_render_rules::{
 use serde_json::{Map, Value};
 
 pub(super) use self::{
+    change::change_in_chart,
     fields::{DecidedField, FieldLocation},
     images::PodVerdicts,
     loans::rolls_back_server_side,

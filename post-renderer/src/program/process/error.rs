@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf};
 
 use belay_connect::error_chain;
-use belay_render_rules::{Applier, FetchError};
+use belay_render_rules::{Applier, FetchError, refusal::Refusal};
 
 use crate::{
     MAX_INPUT,
@@ -106,6 +106,12 @@ pub(crate) enum RunError {
     DocumentCount { before: usize, after: usize },
 
     #[error(
+        "{}. belay has refused this {}, and nothing was changed",
+        refusals.iter().map(Refusal::to_string).collect::<Vec<_>>().join(". Also: "),
+        applier.command()
+    )]
+    Refused { refusals: Vec<Refusal>, applier: Applier },
+    #[error(
         "--rollback-on-failure (--atomic) is refused, and nothing was changed: {}. {advice}",
         dangers.join("; ")
     )]
@@ -124,7 +130,13 @@ pub(crate) enum RunError {
 /// One of `belay`'s own writes to the cluster has failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
-    /// The annotation `helm-upgrade` could not be written, which `--strict` does not tolerate.
+    #[error(
+        "{workload}: a rollback of this upgrade could bring an old image back for good, because \
+         belay could not write the annotation {name}: {cause}. Helm has not begun, so correct \
+         that and upgrade again"
+    )]
+    NotMarked { workload: String, name: String, cause: FetchError },
+    /// An image could not be lent, which `--strict` does not tolerate.
     #[error("--strict stops before Helm changes anything: {warning}")]
     Strict { warning: String },
     #[error(

@@ -126,6 +126,7 @@ impl<'a> Run<'a> {
             release_namespace: if helm.is_some() { Some(observed.namespace.clone()) } else { None },
             accept_repository: cli.accept_repository,
             accept_image: cli.accept_image(),
+            is_any_followed: !images.is_empty(),
             has_several_images: images.len() > 1,
             helm_hides_hooks: !is_helm_4
                 && context.is_deploying()

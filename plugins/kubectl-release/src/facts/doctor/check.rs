@@ -81,7 +81,7 @@ checks! {
     /// No hook under Helm 3 runs a different version than its followed workload.
     Hooks = "RL302",
     /// No Helm hook, such as a migration, uses an image that Belay updates. Its updates run no
-    /// hooks.
+    /// hooks, so `belay` refuses the chart until the workload says who migrates.
     SkippedHook = "RL303",
     /// Belay's annotations in a chart are valid and are on the right workloads, and workloads that
     /// share a version are in one group.

@@ -2,6 +2,7 @@
 
 use belay_api::shell::ClusterFlags;
 use belay_engine::advice::Suggestion;
+use belay_render_rules::refusal::Refusal;
 use serde_json::{Value, json};
 
 use super::{check::Check, guard::Guard};
@@ -71,6 +72,12 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Predicts that `belay` refuses the next upgrade.
+    pub fn refusal(check: Check, object: String, refusal: Refusal) -> Self {
+        let message = format!("belay refuses the next `helm upgrade`: {}", refusal.problem);
+        Self::new(check, Level::Error, object, message).with_fix(refusal.fix)
+    }
+
     pub fn new(
         check: Check,
         level: Level,

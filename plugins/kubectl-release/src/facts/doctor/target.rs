@@ -21,7 +21,7 @@ use super::{
 };
 use crate::facts::{
     diagnosis::{CauseOrigin, Diagnosis, Remark, Severity},
-    helm::{Forecast, HelmRelease, UpgradeOutcome, chart::used_belay, review},
+    helm::{Forecast, HelmRelease, NextUpgrade, UpgradeOutcome, chart::used_belay, review},
     live::{LiveContainer, LiveWorkload, pod_metadata},
     obstacle::{Reverted, StuckRelease},
     outdated::KeelPolicy,
@@ -80,7 +80,19 @@ fn check_workload(
     }
 
     let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
-    if let Some(hook) = review::skipped_hook(&helm_release, &live, target.prefix) {
+    let next_upgrade = match &helm_release {
+        HelmRelease::Release(record) => {
+            Some(NextUpgrade::new(record, &live, target.prefix, &target.snapshot.cluster_flags))
+        }
+        _ => None,
+    };
+    if let Some(refusal) = next_upgrade.as_ref().and_then(NextUpgrade::skipped_hook) {
+        findings.push(Finding::refusal(
+            Check::SkippedHook,
+            target.snapshot.qualified_name(),
+            refusal,
+        ));
+    } else if let Some(hook) = review::skipped_hook(&helm_release, &live, target.prefix) {
         let finding = target.finding(Check::SkippedHook, Level::Warning, hook.problem);
         findings.push(finding.with_fix(hook.fix));
     }
@@ -97,9 +109,25 @@ fn check_workload(
         if !is_image_accepted {
             findings.extend(check_overwritten(target, &live, workload, container));
         }
-        findings.extend(check_helm_upgrade(target, &helm_release, &live, container));
+        let refusal =
+            next_upgrade.as_ref().and_then(|next| check_chart_tag(target, next, container));
+        findings.extend(
+            refusal.or_else(|| check_helm_upgrade(target, &helm_release, &live, container)),
+        );
     }
     findings
+}
+
+/// Finds a tag in the chart that `belay` would refuse, such as that of a version which has failed.
+fn check_chart_tag(
+    target: &TargetInputs<'_>,
+    next_upgrade: &NextUpgrade<'_>,
+    container: &LiveContainer,
+) -> Option<Finding> {
+    let snapshot = target.snapshot;
+    let releases: Vec<_> = snapshot.releases.values().cloned().collect();
+    let refusal = next_upgrade.ignored_image(container, &snapshot.name, &releases)?;
+    Some(Finding::refusal(Check::Helm, snapshot.qualified_name(), refusal))
 }
 
 /// Nothing shows whether a file passes through `belay`, so this is only a note.

@@ -19,6 +19,7 @@ use belay_render_rules::{
     history::History,
     is_secret, jobs,
     owners::{KeepField, is_controller},
+    refusal::Refusal,
     replicas::{self, AutoscalerSearch},
     review::Topic,
 };
@@ -32,7 +33,7 @@ use super::{
     remedy::{DriftedField, Remedy, SuggestedUpgrade},
 };
 use crate::facts::{
-    helm::{ApplyMethod, ChartImage, Record, chart, review},
+    helm::{ApplyMethod, ChartImage, NextUpgrade, Record, chart, review},
     live::{LiveContainer, LiveWorkload},
     snapshot::UnknownReason,
 };
@@ -233,11 +234,21 @@ impl<'a> Upgrade<'a> {
             .filter(|hint| hint.topic != Topic::InvalidSetting || !stalled.contains(&hint.workload))
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
             .map(|hint| {
+                if hint.is_refused {
+                    return self.report_refusal(Check::Chart, hint.into());
+                }
+
                 let message = format!("{}: {}", hint.workload, hint.problem);
                 let level = if hint.is_note { Level::Note } else { Level::Warning };
                 self.finding(Check::Chart, level, message).with_fix(hint.fix)
             })
             .collect()
+    }
+
+    fn report_refusal(&self, check: Check, mut refusal: Refusal) -> Finding {
+        let Record { namespace, name, .. } = self.record;
+        refusal.problem = format!("{}: {}", refusal.object, refusal.problem);
+        Finding::refusal(check, format!("{namespace}/{name}"), refusal)
     }
 
     fn finding(&self, check: Check, level: Level, message: String) -> Finding {
@@ -373,6 +384,11 @@ impl<'a> Upgrade<'a> {
         // Only a record that Helm 3 wrote names no apply method.
         if self.record.method != ApplyMethod::Unspecified {
             return Vec::new();
+        }
+
+        let next = NextUpgrade::new(self.record, live, self.prefix, &self.settings.cluster_flags);
+        if let Some(refusal) = next.hidden_hook(container) {
+            return vec![self.report_refusal(Check::Hooks, refusal)];
         }
 
         let rendered =

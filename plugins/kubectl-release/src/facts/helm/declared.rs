@@ -55,7 +55,7 @@ impl DeclaredImage {
 }
 
 /// Returns the container's image in the chart, if Helm's record shows it for certain.
-fn recorded_image(
+pub(super) fn recorded_image(
     record: &Record,
     live: &LiveWorkload,
     container: &LiveContainer,

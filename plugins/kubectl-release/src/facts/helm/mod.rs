@@ -6,6 +6,7 @@ pub mod forecast;
 mod hooks;
 pub mod predict;
 pub mod record;
+mod refusal;
 mod release;
 pub mod review;
 
@@ -15,5 +16,6 @@ pub use self::{
     forecast::Forecast,
     predict::UpgradeOutcome,
     record::{ApplyMethod, Record},
+    refusal::NextUpgrade,
     release::{HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
 };

@@ -1,0 +1,135 @@
+//! Refuses an upgrade that changes the image to one which `belay` would not deploy.
+//!
+//! The values of that version would arrive without it, and Helm 3 would run its hooks. But a tag
+//! that only records what has run asks for nothing. `kubectl release values` writes such tags, and
+//! the operator may have moved on or rolled back before Helm gets them.
+
+use belay_api::shell::quote;
+
+use super::{Refusal, how_to_name_running};
+use crate::{
+    Settings,
+    chart::Chart,
+    chart_tag::{ChartTag, has_same_repository},
+    history::ChartChange,
+    kept::{KeptImage, compare, without_needless_digest},
+    parse_image,
+    versions::names_image,
+};
+
+/// What the chart asks for in vain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Request {
+    /// The image in another repository, such as a mirror.
+    Move,
+    /// A higher version that has never been healthy here.
+    Higher,
+    /// A way back from the running image, or an image that has no order, such as a commit.
+    Other,
+    /// Anything but the image that a failed upgrade has left behind.
+    AfterFailure,
+}
+
+impl Chart<'_> {
+    /// Returns one refusal for each workload or group. `unapproved` returns the versions of an
+    /// image's target that wait for an approval.
+    pub fn refuse_ignored_images<'u>(
+        self,
+        kept: &[KeptImage],
+        unapproved: impl Fn(&KeptImage) -> &'u [String],
+        settings: &Settings,
+    ) -> Vec<Refusal> {
+        let mut refused: Vec<&KeptImage> = Vec::new();
+        let mut refusals = Vec::new();
+        for image in kept {
+            let Some(request) = find_request(image) else { continue };
+            if refused.iter().any(|earlier| image.moves_with(earlier)) {
+                continue;
+            }
+
+            let how_to_run = self.how_to_run(image, unapproved(image), settings);
+            refusals.push(describe(image, request, &how_to_run, settings));
+            refused.push(image);
+        }
+        refusals
+    }
+}
+
+fn find_request(image: &KeptImage) -> Option<Request> {
+    let chart = image.chart.trim();
+    // A placeholder that is not an image reference was never meant to run.
+    parse_image(chart)?;
+    let is_changed = image.change == ChartChange::Yes;
+    let is_untried = image.chart_tag == ChartTag::Untried;
+
+    if is_changed && differs_in(image, |other| !has_same_repository(chart, other)) {
+        return Some(Request::Move);
+    }
+    if names_image(chart, &image.live) {
+        return None;
+    }
+    // This needs no change, so that a retry is refused too.
+    if image.is_behind_chart() && is_untried {
+        return Some(Request::Higher);
+    }
+    if image.is_from_failed_upgrade {
+        return Some(Request::AfterFailure);
+    }
+    if !is_changed || image.is_behind_chart() || image.chart_tag == ChartTag::CatchingUp {
+        return None;
+    }
+
+    let is_revert = image.earlier.as_deref().is_some_and(|old| names_image(old, &image.live));
+    let is_new_commit = is_untried && compare(&image.order, chart, &image.live).is_none();
+    let is_other_variant = differs_in(image, |other| has_other_variant(image, other));
+    (is_revert || is_new_commit || is_other_variant).then_some(Request::Other)
+}
+
+/// Whether the chart's image differs in some respect from the running one and from its own earlier
+/// one. The running one alone does not show a change, because admission may have rewritten it.
+fn differs_in(image: &KeptImage, differs_from: impl Fn(&str) -> bool) -> bool {
+    let differs_from_earlier = match &image.earlier {
+        Some(earlier) => differs_from(earlier),
+        None => image.chart_tag == ChartTag::Untried,
+    };
+    differs_from_earlier && differs_from(&image.live)
+}
+
+fn has_other_variant(image: &KeptImage, other: &str) -> bool {
+    let Some(chart) = parse_image(&image.chart) else { return false };
+    parse_image(other).is_some_and(|other| chart.is_other_variant(&other, &image.order))
+}
+
+fn describe(image: &KeptImage, request: Request, how_to_run: &str, settings: &Settings) -> Refusal {
+    let source = settings.applier.source();
+    let chart = image.chart.trim();
+    let running = without_needless_digest(&image.live, chart);
+    let origin =
+        if image.is_from_failed_upgrade { ", which a failed upgrade has left," } else { "" };
+    let problem = format!(
+        "{running}{origin} would go on running in place of the {source}'s {chart}, while all other \
+         changes arrive"
+    );
+
+    let namespace = image.target.is_some().then_some(image.namespace.as_str());
+    let how_to_keep =
+        format!("To keep what runs, {}", how_to_name_running(running, namespace, settings));
+    let fix = match (request, &image.target) {
+        (Request::Move, _) => image.how_to_move(settings.applier),
+        (Request::Higher, _) => format!("{how_to_run}. {how_to_keep}"),
+        (Request::AfterFailure, Some(target)) => format!(
+            "To go back to the last healthy version, run `{}`, and {} again. To run the {source}'s \
+             image instead, {}",
+            settings.cluster_flags.kubectl(format!(
+                "release rollback {} --wait -n {}",
+                quote(target),
+                quote(&image.namespace)
+            )),
+            settings.applier.command(),
+            settings.applier.accept_advice(settings.has_several_images.then_some(&image.name)),
+        ),
+        // Whoever has only dropped a `--set` of the tag must not accept an old image.
+        (Request::Other | Request::AfterFailure, _) => format!("{how_to_keep}. {how_to_run}"),
+    };
+    Refusal { object: image.workload_name(), problem, fix }
+}

@@ -1,0 +1,269 @@
+use belay_api::AnnotationPrefix;
+use belay_workload::order::Order;
+use rstest::rstest;
+
+use super::*;
+use crate::{
+    chart::{Chart, ChartWorkload, tests::workloads},
+    chart_tag::ChartTag::{self, CatchingUp, Healthy, MayBeCatchingUp, Untried},
+    history::ChartChange,
+    kept::KeptImage,
+};
+
+const KEEP: &str = "kubectl release values till -n shop > versions.yaml";
+const ACCEPT: &str = "--post-renderer-args=--accept-image";
+
+/// `#` starts a digest, and `mirror/` stands for another registry.
+fn image(tag: &str) -> String {
+    let image = match tag.strip_prefix("mirror/") {
+        Some(tag) => format!("m.example/till:{tag}"),
+        None => format!("r.example/till:{tag}"),
+    };
+    image.replace('#', &format!("@sha256:{}", "c".repeat(63)))
+}
+
+/// `tags` are the chart's earlier tag, its present one and the live one. An earlier `?` is unknown.
+fn kept(tags: &str) -> KeptImage {
+    let [earlier, chart, live] = tags.split(' ').collect::<Vec<_>>()[..] else { panic!("{tags}") };
+    let change = match earlier {
+        "?" => ChartChange::Unknown("no record".to_owned()),
+        _ if earlier == chart => ChartChange::No,
+        _ => ChartChange::Yes,
+    };
+    KeptImage {
+        kind: "Deployment".to_owned(),
+        namespace: "shop".to_owned(),
+        name: "web".to_owned(),
+        container: "app".to_owned(),
+        chart: image(chart),
+        live: image(live),
+        earlier: (earlier != "?").then(|| image(earlier)),
+        target: Some("web".to_owned()),
+        can_deploy: true,
+        change,
+        ..KeptImage::default()
+    }
+}
+
+fn ask<T>(chart: &str, question: impl FnOnce(Chart<'_>, Settings) -> T) -> T {
+    let workloads = workloads(chart);
+    let prefix = AnnotationPrefix::default();
+    let release = Some("till");
+    let chart = Chart { workloads: &workloads, prefix: &prefix, release, applier: Applier::Helm };
+    question(chart, Settings { release: release.map(str::to_owned), ..Settings::default() })
+}
+
+/// The first command or option that each refusal prints.
+fn first_ways(refusals: impl IntoIterator<Item = Refusal>) -> Vec<String> {
+    let first_way = |refusal: Refusal| refusal.fix.split('`').nth(1).unwrap().to_owned();
+    refusals.into_iter().map(first_way).collect()
+}
+
+#[rstest]
+#[case::a_higher_tag("4.0 4.5 4.2", Untried, Some("kubectl release deploy web 4.5 -n shop"))]
+#[case::its_retry("4.5 4.5 4.2", Untried, Some("kubectl release deploy web 4.5 -n shop"))]
+#[case::without_a_record("? 4.5 4.2", Untried, Some("kubectl release deploy web 4.5 -n shop"))]
+#[case::a_revert("4.2 4.1 4.2", Healthy, Some(KEEP))]
+#[case::a_dropped_set("4.2 4.0 4.2#1", Untried, Some(KEEP))]
+#[case::a_revert_of_a_commit("9be01fa 07c3d1e 9be01fa", Healthy, Some(KEEP))]
+#[case::a_new_commit("07c3d1e a41f00c 9be01fa", Untried, Some(KEEP))]
+#[case::another_digest("main#0 main#2 main#1", Untried, Some(KEEP))]
+#[case::another_variant("4.0 4.0-alpine 4.2", Untried, Some(KEEP))]
+#[case::another_registry("4.0 mirror/4.0 4.2", Untried, Some(ACCEPT))]
+#[case::another_registry_beside_a_digest("4.2 mirror/4.2 4.2#1", Untried, Some(ACCEPT))]
+#[case::unchanged("4.0 4.0 4.2", Untried, None)]
+#[case::an_unchanged_commit("07c3d1e 07c3d1e 9be01fa", Untried, None)]
+#[case::caught_up("4.0 4.2 4.2#1", CatchingUp, None)]
+#[case::rises_but_lags("4.0 4.1 4.2", CatchingUp, None)]
+#[case::rises_without_releases("4.0 4.1 4.2", MayBeCatchingUp, None)]
+#[case::rises_to_a_skipped_version("4.0 4.1 4.2", Untried, None)]
+#[case::falls_from_what_no_longer_runs("4.1 4.0 4.2", Healthy, None)]
+#[case::falls_to_what_runs("4.2 4.1 4.1", CatchingUp, None)]
+#[case::rolled_back("4.1 4.2 4.1", Healthy, None)]
+#[case::rolled_back_and_unchanged("4.2 4.2 4.1", Healthy, None)]
+#[case::a_commit_that_was_rolled_back("07c3d1e 9be01fa 07c3d1e", CatchingUp, None)]
+#[case::lower_without_a_record("? 4.0 4.2", Untried, None)]
+#[case::a_dropped_digest("main#1 main main#1", Untried, None)]
+#[case::admission_redirects("4.0 4.2 mirror/4.2#1", Untried, None)]
+#[case::admission_redirects_and_it_lags("4.0 4.1 mirror/4.2", CatchingUp, None)]
+#[case::the_operator_chooses_the_variant("4.0 4.1 4.2-alpine", Untried, None)]
+fn an_image_that_would_not_be_deployed_is_refused(
+    #[case] tags: &str,
+    #[case] chart_tag: ChartTag,
+    #[case] first_way: Option<&str>,
+) {
+    let kept = [KeptImage { chart_tag, ..kept(tags) }];
+
+    let refusals = ask("Deployment web FOLLOW app=:4.0", |chart, settings| {
+        chart.refuse_ignored_images(&kept, |_| &[], &settings)
+    });
+
+    assert_eq!(first_ways(refusals), Vec::from_iter(first_way));
+}
+
+#[rstest]
+#[case::a_revert("4.0 4.0 5.0", Some("kubectl release rollback web --wait -n shop"))]
+#[case::a_retry("4.0 5.0 5.0", None)]
+fn only_a_retry_passes_while_the_image_of_a_failed_upgrade_runs(
+    #[case] tags: &str,
+    #[case] first_way: Option<&str>,
+) {
+    let kept = [KeptImage { is_from_failed_upgrade: true, ..kept(tags) }];
+
+    let refusals = ask("Deployment web FOLLOW app=:4.0", |chart, settings| {
+        chart.refuse_ignored_images(&kept, |_| &[], &settings)
+    });
+
+    assert_eq!(first_ways(refusals), Vec::from_iter(first_way));
+}
+
+#[test]
+fn a_group_gets_one_refusal_whose_way_runs_the_hook() {
+    let member = |name: &str| KeptImage {
+        name: name.to_owned(),
+        group: Some("g".to_owned()),
+        ..kept("4.0 4.5 4.2")
+    };
+    let chart = "Deployment web FOLLOW @group=g app=:4.5; Deployment mail FOLLOW @group=g app=:4.5; \
+                 hook schema run=:4.5";
+
+    let refusals = ask(chart, |chart, settings| {
+        chart.refuse_ignored_images(&[member("web"), member("mail")], |_| &[], &settings)
+    });
+
+    assert_eq!(first_ways(refusals), [ACCEPT]);
+}
+
+/// `expected` is the end of the command that stops the updates.
+#[rstest]
+#[case::silent("FOLLOW", "run=:4.0", Some("deployment/web belay.dev/approval=minor -n shop"))]
+#[case::only_major("FOLLOW @approval=major", "run=:4.0", Some("approval=minor -n shop"))]
+#[case::a_fixed_tag("@repo=oci://r.example/till:4.0", "run=:4.0", Some("approval=all -n shop"))]
+#[case::before("FOLLOW @before=schema", "run=:4.0", None)]
+#[case::minor("FOLLOW @approval=minor", "run=:4.0", None)]
+#[case::all("FOLLOW @approval=all", "run=:4.0", None)]
+#[case::manual("FOLLOW @mode=manual", "run=:4.0", None)]
+#[case::observe("FOLLOW @mode=observe", "run=:4.0", None)]
+#[case::skip("FOLLOW @hooks=skip", "run=:4.0", None)]
+#[case::another_image("FOLLOW", "run=tools:4.0", None)]
+#[case::not_followed("@range=^4", "run=:4.0", None)]
+fn a_hook_is_refused_until_the_workload_says_who_migrates(
+    #[case] settings: &str,
+    #[case] hook: &str,
+    #[case] expected: Option<&str>,
+) {
+    let chart = format!("Deployment web {settings} app=:4.0; hook schema {hook}");
+
+    let ways =
+        first_ways(ask(&chart, |chart, settings| chart.refuse_skipped_hooks(|_| true, &settings)));
+
+    assert_eq!(ways.len(), usize::from(expected.is_some()), "{ways:?}");
+    assert!(ways.iter().zip(expected).all(|(way, end)| way.ends_with(end)), "{ways:?}");
+}
+
+#[rstest]
+#[case::a_group("@group=g", "@group=g", &["deployment/web deployment/mail"])]
+#[case::one_member_speaks_for_it("@group=g @hooks=skip", "@group=g", &[])]
+#[case::but_not_for_another_workload("@hooks=skip", "@bake=1m", &["--overwrite deployment/mail b"])]
+fn each_group_says_who_migrates(#[case] web: &str, #[case] mail: &str, #[case] words: &[&str]) {
+    let chart = format!(
+        "Deployment web FOLLOW {web} app=:4.0; Deployment mail FOLLOW {mail} app=:4.0; \
+         hook schema run=:4.0"
+    );
+
+    let ways =
+        first_ways(ask(&chart, |chart, settings| chart.refuse_skipped_hooks(|_| true, &settings)));
+
+    assert_eq!(ways.len(), words.len(), "{ways:?}");
+    assert!(ways.iter().zip(words).all(|(way, words)| way.contains(words)), "{ways:?}");
+}
+
+#[test]
+fn an_install_gets_no_command_for_a_workload_that_does_not_exist() {
+    let exists = |_: &ChartWorkload| false;
+
+    let refusals =
+        ask("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", |chart, settings| {
+            chart.refuse_skipped_hooks(exists, &settings)
+        });
+
+    assert_eq!(first_ways(refusals), ["belay.dev/approval: minor"]);
+}
+
+#[rstest]
+#[case::a_minor_version_behind("@approval=minor", "4.0.0 4.0.0 4.1.0", Some("Helm 4"))]
+#[case::a_commit_behind("@mode=manual", "07c3d1e 07c3d1e 9be01fa", Some("Helm 4"))]
+#[case::beside_before("@before=m @approval=minor", "4.0.0 4.0.0 4.0.1", Some("an install hook"))]
+#[case::a_patch_behind("@approval=minor", "4.0.0 4.0.0 4.0.1#1", None)]
+#[case::skipped("@hooks=skip", "4.0.0 4.0.0 4.1.0", None)]
+#[case::caught_up("@before=m", "4.0.0 4.1.0 4.1.0#1", None)]
+#[case::rolled_back("@before=m", "4.1.0 4.1.0 4.0.0", None)]
+#[case::a_fixed_tag("@approval=all", "main main main#1", None)]
+fn a_hook_under_helm_3_does_not_run_an_older_version(
+    #[case] settings: &str,
+    #[case] tags: &str,
+    #[case] words: Option<&str>,
+) {
+    let kept = [kept(tags)];
+    let image = &kept[0].chart;
+    let chart = format!("Deployment web FOLLOW {settings} app={image}; hook schema run={image}");
+
+    let refusal = ask(&chart, |chart, settings| chart.refuse_hidden_hooks(&kept, &settings));
+
+    assert_eq!(first_ways(refusal.clone()), Vec::from_iter(words.map(|_| KEEP)));
+    for (refusal, words) in refusal.iter().zip(words) {
+        assert!(refusal.fix.contains(words) && refusal.fix.contains("--no-hooks"), "{refusal}");
+    }
+}
+
+#[rstest]
+#[case::lower("4.0", "4.2#1", true)]
+#[case::a_commit("07c3d1e", "9be01fa", true)]
+#[case::the_same("4.2", "4.2#1", false)]
+#[case::higher("4.5", "4.2", false)]
+#[case::a_fixed_tag("main", "main#1", false)]
+fn only_an_earlier_image_is_a_downgrade(
+    #[case] chart: &str,
+    #[case] running: &str,
+    #[case] expected: bool,
+) {
+    let found = Downgrade::find(&image(chart), &image(running), &Order::default()).is_some();
+
+    assert_eq!(found, expected);
+}
+
+#[rstest]
+#[case::misspelt("Deployment web FOLLOW @rnage=^4 app=:4.0", Some("is belay.dev/range meant? C"))]
+#[case::invented("Deployment web FOLLOW @dry-run=true app=:4.0", Some("dry-run: it is unknown"))]
+#[case::of_a_namespace("Deployment web FOLLOW @release-limit=3 app=:4.0", Some("it is unknown"))]
+#[case::a_database(
+    "Deployment web FOLLOW app=:4.0; StatefulSet db FOLLOW db=postgres:17",
+    Some("postgres:17")
+)]
+#[case::not_followed("Deployment web @rnage=^4 app=:4.0", None)]
+#[case::an_invalid_value("Deployment web FOLLOW @bake=soon app=:4.0", None)]
+#[case::a_kind_that_is_never_followed(
+    "Deployment web FOLLOW app=:4.0; DaemonSet logs FOLLOW c=logs:1.2",
+    None
+)]
+#[case::a_new_repository("Deployment web FOLLOW app=m.example/pos:4.0", None)]
+#[case::a_named_image(
+    "Deployment web @repo=acme/till app=:4.0; Deployment ui @repo=acme/till @image=ui c=ui:4.1",
+    None
+)]
+#[case::a_monorepo(
+    "Deployment web @repo=acme/all @tag-pattern=web/{version} app=r.example/web:4.0; \
+     Deployment api @repo=acme/all @tag-pattern=api/{version} app=r.example/api:2.0",
+    None
+)]
+fn settings_that_would_deploy_the_wrong_image_are_refused(
+    #[case] chart: &str,
+    #[case] words: Option<&str>,
+) {
+    let refusals = ask(chart, |chart, _| chart.refuse_settings());
+
+    assert_eq!(refusals.len(), usize::from(words.is_some()), "{refusals:?}");
+    for (refusal, words) in refusals.iter().zip(words) {
+        assert!(refusal.to_string().contains(words), "{refusal}");
+    }
+}

@@ -1,0 +1,154 @@
+//! Finds the workloads that would start on the chart's older version, because `belay` keeps no
+//! image for them.
+
+use belay_api::{TargetName, annotations::AnnotationKey};
+use belay_render_rules::{
+    ImageDecision,
+    history::{ChartChange, PreviousObject},
+    jobs,
+    kept::Following,
+    refusal::{Downgrade, Refusal},
+};
+use belay_workload::WorkloadKind;
+use serde_json::Value;
+
+use crate::{
+    cluster::ObjectRef,
+    program::{
+        decide::{Decisions, PodVerdicts, change_in_chart},
+        read::{Reader, RelatedObjects, Run},
+    },
+    report::Report,
+};
+
+/// Refuses each workload with a container that Belay follows now, and not after this upgrade.
+pub(super) fn find_unfollowed(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    decisions: &Decisions<'_>,
+) -> Vec<Refusal> {
+    let pods = pods_without_acceptance(run, decisions);
+    pods.filter_map(|pod| check_unfollowed(run, related, pod)).collect()
+}
+
+fn check_unfollowed(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    pod: &PodVerdicts<'_>,
+) -> Option<Refusal> {
+    let workload = pod.workload;
+    let live = workload.live()?;
+    let applied = live.applied().owned;
+
+    let downgrade = pod.containers().find_map(|(container, verdict)| {
+        let name = container.full_name();
+        let is_given_up = (workload.followed_now.contains(&name) || applied.contains(&name))
+            && workload.following(container) == Following::No
+            && matches!(verdict.decision, ImageDecision::Pass { .. });
+        if !is_given_up {
+            return None;
+        }
+
+        let chart = container.image.as_deref()?;
+        let downgrade = Downgrade::find(chart, workload.live_image(container)?, &pod.order)?;
+        // A new commit is no way back. Until Belay's first update, the chart decides anyway.
+        let is_chosen = change_in_chart(run, related, workload, container, None)
+            == ChartChange::Yes
+            && !(downgrade.is_certain() && workload.is_updated());
+        (!is_chosen).then_some(downgrade)
+    })?;
+
+    let is_left = workload.upcoming_annotation(AnnotationKey::Repo).is_none();
+    let target = match live.annotation(AnnotationKey::Target) {
+        Some(given) => Some(given.to_owned()),
+        None => TargetName::default_for(workload.scanned.kind.as_str(), workload.name())
+            .ok()
+            .map(|name| name.to_string()),
+    };
+    Some(downgrade.refuse_unfollowed(
+        workload.to_string(),
+        workload.namespace,
+        target.filter(|_| is_left).as_deref(),
+        &run.context.cli.annotation_prefix.key(AnnotationKey::Repo),
+        &run.settings,
+    ))
+}
+
+/// To Helm, a rename deletes one workload and creates another. The new one has no live image that
+/// `belay` could keep, and no Releases.
+pub(super) fn find_renamed(
+    run: &Run<'_>,
+    reader: &Reader,
+    decisions: &Decisions<'_>,
+    report: &mut Report,
+) -> Vec<Refusal> {
+    let Ok(history) = &run.revisions.history else { return Vec::new() };
+    let created: Vec<_> =
+        pods_without_acceptance(run, decisions).filter(|pod| pod.workload.is_missing()).collect();
+    if created.is_empty() {
+        return Vec::new();
+    }
+
+    let (deleted, references): (Vec<_>, Vec<_>) = history
+        .current_objects()
+        .map(|stored| (stored, ObjectRef::from_object(stored.object(), &run.observed.namespace)))
+        .filter(|(_, reference)| is_deleted_workload(run, *reference))
+        .unzip();
+    let release_key = run.context.cli.annotation_prefix.key(AnnotationKey::Release);
+
+    let mut refusals = Vec::new();
+    for (stored, read) in deleted.into_iter().zip(reader.read_objects(run.observed, &references)) {
+        match read {
+            // The operator sets this annotation with its first update.
+            Ok(Some(live)) if live.value["metadata"]["annotations"][&release_key].is_string() => {
+                refusals
+                    .extend(created.iter().find_map(|pod| compare(run, pod, stored, &live.value)));
+            }
+            Ok(_) => {}
+            Err(why) => report.hint([format!(
+                "whether a renamed workload goes back to an older version is unknown: {why}"
+            )]),
+        }
+    }
+    refusals
+}
+
+/// With `--accept-image`, the user has asked for the chart's version.
+fn pods_without_acceptance<'d, 'a>(
+    run: &Run<'_>,
+    decisions: &'d Decisions<'a>,
+) -> impl Iterator<Item = &'d PodVerdicts<'a>> {
+    decisions.pods.iter().filter(|pod| {
+        let scanned = pod.workload.scanned;
+        !scanned.is_hook
+            && !run.settings.accept_image.covers(scanned.kind.as_str(), pod.workload.name())
+    })
+}
+
+fn is_deleted_workload(run: &Run<'_>, stored: ObjectRef<'_>) -> bool {
+    WorkloadKind::from_type_meta(stored.api_version, stored.kind).is_some()
+        && !run.non_hook_workloads().any(|workload| workload.is(stored))
+}
+
+/// Compares the images of a workload that Helm creates with those of a `live` one that it deletes.
+fn compare(
+    run: &Run<'_>,
+    created: &PodVerdicts<'_>,
+    stored: PreviousObject<'_>,
+    live: &Value,
+) -> Option<Refusal> {
+    let PodVerdicts { workload, order, .. } = created;
+    let downgrade = created.containers().find_map(|(container, verdict)| {
+        let chart = verdict.decision.image().or(container.image.as_deref())?;
+        // The chart may do what it likes with a sidecar.
+        let mut belays = jobs::images(live).into_iter().filter(|running| {
+            workload.following(container) != Following::No
+                || !stored.has_rendered(&running.path, &running.image.into())
+        });
+        belays.find_map(|running| Downgrade::find(chart, running.image, order))
+    })?;
+
+    let ObjectRef { kind, namespace, name, .. } = ObjectRef::from_object(live, "");
+    let dropped = format!("{kind} {name}");
+    Some(downgrade.refuse_rename(workload.to_string(), &dropped, namespace, &run.settings))
+}
