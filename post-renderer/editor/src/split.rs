@@ -69,7 +69,7 @@ pub fn count(documents: &[Document]) -> usize {
     documents.iter().filter(|document| document.has_content).count()
 }
 
-fn has_content(body: &[u8]) -> bool {
+pub(crate) fn has_content(body: &[u8]) -> bool {
     // In YAML, a lone CR ends a line, and therefore a comment.
     body.split(|byte| matches!(byte, b'\n' | b'\r')).any(line_has_content)
 }

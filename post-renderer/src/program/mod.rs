@@ -34,7 +34,7 @@ use self::{
 use crate::{
     helm::{Command, Environment, Invocation, Parent, environment, parent},
     report::Report,
-    scan::Manifest,
+    scan::{self, Manifest},
 };
 
 /// Everything that is known before the input is read.
@@ -184,6 +184,10 @@ fn run(context: &Context, report: &mut Report) -> Result<(), RunError> {
     let input = input::read(io::stdin().lock())?;
     report.input.bytes = input.len();
     context.reporter.save_progress(report);
+    // Helm applies one object of each document, just as `belay` reads one.
+    if context.parent.helm().is_none() && !context.parent.embeds_helm() {
+        scan::check_ends(&input)?;
+    }
     let manifests = render::render(context, &input, report)?;
 
     report.succeeded = true;

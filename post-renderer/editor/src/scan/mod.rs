@@ -6,6 +6,7 @@
 //! Some images can be read but not edited, for example in a container that an alias shares. The
 //! scan records that as an [`Obstacle`] and goes on, because most containers are never edited.
 
+mod end;
 mod extract;
 mod field;
 mod layout;
@@ -25,6 +26,7 @@ pub use belay_workload::WorkloadKind;
 
 pub(crate) use self::layout::Merge;
 pub use self::{
+    end::check_ends,
     field::Field,
     layout::{Entry, Form, Layout, Obstacle},
     objects::{Object, ParsedObjects},
@@ -185,6 +187,12 @@ pub enum ScanError {
          `iconv -f UTF-16 -t UTF-8`"
     )]
     Utf16,
+    /// A document goes on after its object, which ends in this line.
+    #[error(
+        "read the manifests: more text follows the object that ends in line {line}, and its images \
+         would pass unread. Put a line `---` before each object, as kubectl does with `-o yaml`"
+    )]
+    TextAfterEnd { line: usize },
     /// A document that is, or looks like, a workload cannot be parsed.
     #[error("read the workload in document {document} of the manifest, at {position}")]
     Unreadable {

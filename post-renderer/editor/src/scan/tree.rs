@@ -186,7 +186,9 @@ struct Builder<'a> {
     anchor_sizes: HashMap<AnchorId, usize>,
 }
 
-fn parser(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_parser::ScanError>> {
+pub(super) fn parser(
+    text: &str,
+) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_parser::ScanError>> {
     let mut options = granit_parser::options! {
         flow_nesting_limit: MAX_NESTING,
         block_nesting_limit: MAX_NESTING,
