@@ -67,6 +67,9 @@ pub struct Replicas {
     pub chart: Value,
     pub live: i64,
     pub owners: Vec<Identity>,
+    /// In a pipe, the count that the file had in kubectl's last apply, if that is known. Null if it
+    /// had none.
+    pub in_last_file: Option<Value>,
 }
 
 impl Replicas {
@@ -134,6 +137,11 @@ impl Replicas {
         // it, the chart's 0 stops it again, whatever the chart said last time.
         if says_zero && (!autoscaler.is_keda || is_by_hand) {
             return Ok(true);
+        }
+
+        if let Some(earlier) = &self.in_last_file {
+            let said_zero = *earlier == 0;
+            return Ok(said_zero != says_zero);
         }
 
         // If Helm alone owns the live count and the deployed revision does not have it, it comes
@@ -394,7 +402,10 @@ fn decide_without_autoscaler(
     settings: &Settings,
 ) -> Option<FieldVerdict> {
     let deployed = deployed_revision(previous);
-    if replicas.is_unset(settings) && deployed.is_some_and(has_count_added_by_belay) {
+    // The count of a file that has none is decided only if kubectl's last apply had one.
+    let is_added_by_belay = deployed.is_some_and(has_count_added_by_belay)
+        || replicas.in_last_file == Some(Value::Null);
+    if replicas.is_unset(settings) && is_added_by_belay {
         return Some(replicas.keep(workload, "the chart sets none".to_owned(), settings));
     }
 

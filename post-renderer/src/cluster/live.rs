@@ -14,7 +14,8 @@ use belay_render_rules::{
     rollout::{Rollout, Status},
 };
 use belay_workload::{
-    AppliedContainers, ContainerChoice, ContainerName, Spec, is_helm, last_write_by_helm,
+    AppliedContainers, ContainerChoice, ContainerName, Spec, annotations::LastApply, is_helm,
+    last_write_by_helm,
 };
 use bytes::Bytes;
 use http::StatusCode;
@@ -226,11 +227,16 @@ impl LiveWorkload {
             chart,
             live: self.replicas?,
             owners: owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
+            in_last_file: None,
         })
     }
 
     pub(crate) fn annotation(&self, key: AnnotationKey) -> Option<&str> {
         self.annotations.get(&self.prefix.key(key)).map(String::as_str)
+    }
+
+    pub(crate) fn last_apply(&self) -> Option<LastApply<'_>> {
+        LastApply::find(&self.annotations, &self.ownership, self.prefix.as_str())
     }
 
     pub(crate) fn image(&self, name: &ContainerName) -> Option<&str> {
@@ -321,7 +327,7 @@ impl LiveWorkload {
     }
 
     /// Converts the workload and one of its containers into the input of the rules. `was_kept` says
-    /// whether the deployed revision holds an image in place of the chart's.
+    /// whether the deployed revision or the last pipe has written an image in place of its own.
     pub fn to_live_state(
         &self,
         name: &ContainerName,
@@ -350,7 +356,7 @@ impl LiveWorkload {
                 // A container without a live image is one that this upgrade adds. It is not
                 // followed yet, but counts as updated if its workload is.
                 //
-                // `was_kept` covers a rollback that creates the workload again. That brings back
+                // `was_kept` covers a rollback or a pipe that creates the workload. That brings
                 // the kept image, but neither the operator's annotation nor its ownership.
                 let was_updated = has(AnnotationKey::Repo)
                     && (is_followed_now || image.is_none())

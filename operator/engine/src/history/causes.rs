@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{History, condition, last_activation, tag, verdict};
 use crate::{
-    annotations::is_helm,
+    annotations::{is_helm, is_kubectl},
     legacy::{self, Initiator},
 };
 
@@ -28,9 +28,9 @@ pub enum Began {
     Restore,
     Repair,
     Rollback,
-    /// Helm wrote an image that a person had accepted.
+    /// Helm or kubectl wrote an image that a person had accepted.
     Accepted,
-    /// Helm wrote an accepted image that comes from another repository.
+    /// Helm or kubectl wrote an accepted image that comes from another repository.
     AcceptedRepository,
     /// Helm undid the upgrade that had replaced the image.
     Undone,
@@ -50,7 +50,7 @@ pub struct Cause {
     /// The field manager that ended the run by changing the image. Absent if Belay ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_by: Option<String>,
-    /// Whether `kubectl apply` brought the version back in a manifest that `belay` had marked. The
+    /// Whether `kubectl apply` brought the version in a manifest that `belay` had marked. The
     /// image is then one that `belay` has read from the cluster, and not the file's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_piped: bool,
@@ -168,7 +168,9 @@ pub fn began(release: &Release, run: &Activation) -> Began {
 /// Whether Helm wrote the image with which the run began.
 pub(crate) fn is_begun_by_helm(release: &Release, run: &Activation) -> bool {
     match began(release, run) {
-        Began::Accepted | Began::AcceptedRepository | Began::Undone => true,
+        Began::Accepted | Began::AcceptedRepository | Began::Undone => {
+            !run.initiator.as_deref().is_some_and(is_kubectl)
+        }
         Began::Other => run.initiator.as_deref().is_some_and(is_helm),
         Began::Update | Began::FirstPin | Began::Restore | Began::Repair | Began::Rollback => false,
     }

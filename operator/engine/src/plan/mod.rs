@@ -31,6 +31,7 @@ mod read_only;
 mod record;
 mod report;
 mod retention;
+mod saved_file;
 mod saved_settings;
 mod source;
 mod stateful_set;
@@ -139,7 +140,8 @@ fn plan_target(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan
         .or_else(|| update_annotations(&target, &plan))
         .or(plan.idle_step.filter(|_| !yields_to_template))
         .or_else(|| hold_log::next_write(&target))
-        .or(save_template);
+        .or(save_template)
+        .or_else(|| saved_file::next_write(&target));
     Plan { idle_step, ..plan }
 }
 

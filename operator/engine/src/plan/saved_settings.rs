@@ -8,7 +8,8 @@
 //!
 //! `managedFields` show which settings an undo has written, but not who has removed one. So once
 //! the settings change, Belay saves them on the workload too. A person who removes a setting leaves
-//! that copy alone, while a write of all annotations removes it or brings back an older one.
+//! that copy alone, while a write of all annotations removes it or brings back an older one. So
+//! does `kubectl apply` of a file that was exported with its copy, but that is an edit.
 
 use std::collections::BTreeMap;
 
@@ -63,6 +64,9 @@ struct SettingsCopy {
     /// a hold is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     only_on_release: bool,
+    /// Whether the last applied file had a copy, which the next apply removes if its file has none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    in_file: bool,
     /// Earlier versions of Belay saved only a hold and its `held-by`, in these two fields.
     #[serde(default, skip_serializing)]
     hold: Option<String>,
@@ -206,6 +210,20 @@ impl<'a> SavedSettings<'a> {
         !saved.only_on_release && self.annotation(AnnotationKey::Held) != Some(&saved.text)
     }
 
+    /// Whether it was `kubectl apply` that has replaced the workload's copy with that of an exported
+    /// file, or has removed it together with that one.
+    fn is_copy_lost_to_apply(&self, saved: &SettingsCopy) -> bool {
+        if saved.uid != self.workload.uid || self.new_undo().is_some() {
+            return false;
+        }
+
+        let is_in_file = self.workload.has_held_in_file;
+        match self.annotation(AnnotationKey::Held) {
+            Some(_) => is_in_file,
+            None => saved.in_file && !is_in_file,
+        }
+    }
+
     /// The correction for a workload that has settings, but no ReleaseTarget.
     ///
     /// If the workload had left Belay, an undo must not bring it back. If a person brings it back,
@@ -247,10 +265,11 @@ impl<'a> SavedSettings<'a> {
     /// The correction for a workload that has lost `repo`, or names another target.
     ///
     /// An undo to a ReplicaSet from before Belay leaves none of Belay's annotations. So if some are
-    /// left, a person has removed `repo` on purpose.
+    /// left, a person has removed `repo` on purpose. `piped` may be older than `repo`.
     pub(super) fn before_unfollowing(&self) -> Option<Step> {
-        let mut keys = self.workload.annotations.keys();
-        if !self.live.contains_key(REPO) && keys.any(|key| self.prefix.strip(key).is_some()) {
+        let mut names = self.workload.annotations.keys().filter_map(|key| self.prefix.strip(key));
+        if !self.live.contains_key(REPO) && names.any(|name| name != AnnotationKey::Piped.as_str())
+        {
             return None;
         }
 
@@ -323,7 +342,7 @@ impl<'a> SavedSettings<'a> {
         let was_replaced = if saved.only_on_release {
             !is_same_workload || self.new_undo().is_some()
         } else {
-            self.has_lost_copy(saved)
+            self.has_lost_copy(saved) && !self.is_copy_lost_to_apply(saved)
         };
         if !was_replaced {
             return changes;
@@ -415,6 +434,7 @@ impl<'a> SavedSettings<'a> {
         if let Some(saved) = saved
             && saved.settings == self.live
             && saved.only_on_release == only_on_release
+            && saved.in_file == self.workload.has_held_in_file
             && self.new_undo().is_none()
         {
             return self.keep_on_one_release(&saved.text, release?);
@@ -459,6 +479,7 @@ impl<'a> SavedSettings<'a> {
             time: earliest.max(Some(self.now)),
             undo: self.workload.undo.as_deref().cloned(),
             only_on_release: placement == Placement::ReleaseOnly,
+            in_file: self.workload.has_held_in_file,
             hold: None,
             by: None,
             text: String::new(),

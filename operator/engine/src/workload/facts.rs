@@ -13,19 +13,17 @@ use belay_workload::{AppliedContainers, is_setting, last_write_by_helm, loan::Lo
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{WorkloadKind, WorkloadObject, piped::is_piped};
+use super::{WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
-        LiveContainer, ParsedAnnotations, is_interactive_tool, is_kubectl_apply, parse_annotations,
+        LAST_APPLIED, LastApply, LiveContainer, ParsedAnnotations, is_interactive_tool,
+        is_kubectl_apply, parse_annotations,
     },
     intent::Precondition,
     judge::RolloutFacts,
     settings::Settings,
 };
-
-/// The annotation in which `kubectl apply` keeps a copy of the manifest.
-pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// What the plan needs to know about a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,13 +41,16 @@ pub struct WorkloadFacts {
     #[serde(default)]
     pub deleting: bool,
     /// All annotations except kubectl's copy of the manifest, which may be large. `piped` is among
-    /// them only if it came with the last `kubectl apply`.
+    /// them only if it came with the last `kubectl apply`, and has the value that it had there.
     pub annotations: BTreeMap<String, String>,
     /// Whether only its pod template says what to follow. The post-renderer copies the settings
     /// from there to the workload's own annotations, and an upgrade without it removes the copies.
     /// If the annotation `copies` is `lost`, `annotations` includes the pod template's settings.
     #[serde(rename = "lacksCopies", default)]
     pub lacks_copied_settings: bool,
+    /// Whether the manifest of its last `kubectl apply` had the annotation `held`, as an export does.
+    #[serde(rename = "heldInFile", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_held_in_file: bool,
     /// The managers that own its `release` annotation.
     #[serde(rename = "annotationHeldBy", default)]
     pub annotation_owners: Vec<FieldOwner>,
@@ -166,10 +167,19 @@ impl WorkloadFacts {
         // The key without its name is the prefix of Belay's annotations, with its slash.
         let prefix = release_key.trim_end_matches(AnnotationKey::Release.as_str());
         let lacks_copied_settings = recover_pod_settings(object, prefix, &mut annotations);
+
+        let stored = metadata.annotations.as_ref();
+        let last_apply =
+            stored.and_then(|all| LastApply::find(all, &ownership, prefix.trim_end_matches('/')));
         let piped_key = format!("{prefix}{}", AnnotationKey::Piped);
-        if annotations.contains_key(&piped_key) && !is_piped(object, &ownership, prefix) {
-            annotations.remove(&piped_key);
+        if annotations.remove(&piped_key).is_some()
+            && let Some(piped) = last_apply.as_ref().and_then(LastApply::piped)
+        {
+            annotations.insert(piped_key, piped.to_owned());
         }
+        let has_held_in_file =
+            last_apply.is_some_and(|apply| apply.annotation(AnnotationKey::Held).is_some());
+
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
 
         let live_containers = object.containers();
@@ -194,6 +204,7 @@ impl WorkloadFacts {
             deleting: metadata.deletion_timestamp.is_some(),
             annotations,
             lacks_copied_settings,
+            has_held_in_file,
             annotation_owners: field_owners(&ownership, &release_path),
             undo: Undo::find(object, &ownership, prefix).map(Box::new),
             applied,

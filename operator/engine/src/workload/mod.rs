@@ -2,7 +2,6 @@
 
 pub(crate) mod facts;
 mod object;
-mod piped;
 mod rollout;
 
 pub use belay_workload::{

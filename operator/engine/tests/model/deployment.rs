@@ -176,6 +176,7 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             undo: None,
+            has_held_in_file: false,
             applied: AppliedContainers { owned, edited, ..AppliedContainers::default() },
             helm_wrote: None,
             template_hash: (self.kind != WorkloadKind::CronJob).then(|| self.env.to_string()),

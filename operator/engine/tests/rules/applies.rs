@@ -3,6 +3,7 @@
 use belay_api::annotations::AnnotationKey;
 use belay_engine::advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE};
 use rstest::rstest;
+use serde_json::json;
 
 use crate::case::{Case, HOUR, held_by, image};
 
@@ -12,7 +13,16 @@ type Writer = (&'static str, bool);
 const CLIENT_SIDE: Writer = ("kubectl-client-side-apply", false);
 const SERVER_SIDE: Writer = ("kubectl", true);
 
-/// Plays one step, such as `apply 1.0.0`.
+/// Marks the workload as a pipe does whose file has this version.
+fn mark(case: &mut Case, version: &str, is_accepted: bool) {
+    let accepted = Vec::from_iter(is_accepted.then(|| image(version)));
+    let piped = json!({ "images": { "app": image(version) }, "accepted": accepted });
+    case.annotate(AnnotationKey::Piped, &piped.to_string());
+}
+
+/// Plays one step, such as `apply 1.0.0`. Four steps go through `belay`: `pipe` writes an image that
+/// `belay` has read, `keep` leaves the running one in place of the file's, and `pass` and `accept`
+/// write the file's.
 fn play(case: &mut Case, (manager, applies): Writer, step: &str) {
     let (verb, argument) = step.split_once(' ').unwrap();
     match verb {
@@ -22,6 +32,15 @@ fn play(case: &mut Case, (manager, applies): Writer, step: &str) {
             case.write(manager, applies, &image(argument));
         }
         "pipe" => {
+            mark(case, "1.0.0", false);
+            case.write(manager, applies, &image(argument));
+        }
+        "keep" => mark(case, argument, false),
+        "pass" | "accept" => {
+            mark(case, argument, verb == "accept");
+            case.write(manager, applies, &image(argument));
+        }
+        "old-pipe" => {
             case.annotate(AnnotationKey::Piped, "true");
             case.write(manager, applies, &image(argument));
         }
@@ -31,7 +50,7 @@ fn play(case: &mut Case, (manager, applies): Writer, step: &str) {
         "limit" => case.limit_releases(argument),
         _ => panic!("no such step: {step}"),
     }
-    case.work(200);
+    case.settle(200);
 }
 
 /// The workload runs 1.0.0, which `first` has deployed. Belay may take any image from Keel.
@@ -57,6 +76,15 @@ fn after_keel(writer: Writer, steps: &str) -> Case {
 #[case::the_version_of_keel("apply 1.0.0", "1.2.0")]
 #[case::twice("apply 1.0.0, apply 1.0.0", "1.2.0")]
 #[case::a_race("pipe 1.1.0", "1.2.0")]
+#[case::a_race_of_an_earlier_belay("old-pipe 1.1.0", "1.2.0")]
+#[case::a_race_with_a_current_file("pass 1.1.0", "1.2.0")]
+#[case::a_current_file("keep 1.2.0, publish 1.3.0, apply 1.2.0", "1.3.0")]
+#[case::a_file_that_has_caught_up("keep 1.0.0, keep 1.1.0, apply 1.1.0, apply 1.1.0", "1.2.0")]
+#[case::the_release_of_the_file_is_deleted(
+    "limit 3, keep 1.2.0, publish 1.3.0, publish 1.4.0, publish 1.5.0, publish 1.6.0, apply 1.2.0",
+    "1.6.0"
+)]
+#[case::an_acceptance_counts_once("accept 1.3.0, publish 1.4.0, apply 1.3.0", "1.4.0")]
 #[case::a_race_deploys_nothing("pipe 1.1.0, apply 1.0.0", "1.2.0")]
 #[case::old_releases_are_deleted(
     "limit 3, publish 1.3.0, publish 1.4.0, publish 1.5.0, publish 1.6.0, apply 1.0.0",
@@ -75,6 +103,9 @@ fn an_apply_that_nobody_meant_blocks_nothing(
 #[case::an_edited_file("apply 1.1.0", "1.1.0")]
 #[case::after_a_race("pipe 1.1.0, apply 1.1.0", "1.1.0")]
 #[case::kubectl_has_deployed_another_since("apply 1.1.0, apply 1.0.0", "1.0.0")]
+#[case::edited_after_the_last_pipe("keep 1.2.0, apply 1.1.0", "1.1.0")]
+#[case::accepted("accept 1.1.0", "1.1.0")]
+#[case::the_first_version_is_accepted("keep 1.0.0, accept 1.0.0, keep 1.0.0", "1.0.0")]
 #[case::a_later_pipe_changes_no_choice("apply 1.1.0, pipe 1.1.0", "1.1.0")]
 fn a_person_still_goes_back_with_a_file(
     #[case] steps: &str,
@@ -85,6 +116,30 @@ fn a_person_still_goes_back_with_a_file(
     case.work(2 * HOUR);
     assert_eq!(case.live(), image(expected));
     assert!(case.block("v1.2.0").is_some());
+}
+
+#[rstest]
+#[case::lower("1.0.0")]
+#[case::higher("1.2.5")]
+fn updates_go_on_after_an_accepted_image(
+    #[case] version: &str,
+    #[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer,
+) {
+    let mut case = after_keel(writer, &format!("accept {version}, keep {version}"));
+    assert_eq!((case.live(), case.stalled()), (image(version), None));
+
+    play(&mut case, writer, "publish 1.3.0");
+    assert_eq!(case.live(), image("1.3.0"));
+}
+
+#[test]
+fn until_the_first_update_a_pipe_may_go_back() {
+    let mut case = start(CLIENT_SIDE);
+    for step in ["pass 1.0.1", "pass 1.0.2", "pass 1.0.1"] {
+        play(&mut case, CLIENT_SIDE, step);
+    }
+    case.work(2 * HOUR);
+    assert_eq!(case.live(), image("1.0.1"));
 }
 
 #[rstest]
@@ -123,7 +178,7 @@ fn only_an_apply_without_belay_is_told_to_use_the_pipe(#[case] step: &str, #[cas
     let mut case = after_keel(CLIENT_SIDE, "mode apply");
     let (verb, version) = step.split_once(' ').unwrap();
     if verb == "pipe" {
-        case.annotate(AnnotationKey::Piped, "true");
+        mark(&mut case, "1.0.0", false);
     }
     case.write(CLIENT_SIDE.0, CLIENT_SIDE.1, &image(version));
     while case.status().reverts.is_empty() {

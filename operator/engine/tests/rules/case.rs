@@ -131,6 +131,7 @@ impl Case {
             name: "web".to_owned(),
             helm_wrote: None,
             template_hash: None,
+            has_held_in_file: false,
             uid: "uid-web".to_owned(),
             resource_version: "1".to_owned(),
             created: at(now - 30 * DAY),

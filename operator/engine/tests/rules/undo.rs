@@ -130,6 +130,42 @@ fn an_undo_that_leaves_no_field_manager_removes_no_setting(#[case] earlier: Edit
     assert_eq!(story.case.gate("v1.2.0"), Some(Gate::Approval));
 }
 
+/// The file is an export, so each apply also writes the copy that it has, or removes it.
+#[rstest]
+#[case::the_copy_stays_in_the_file(true)]
+#[case::the_copy_is_dropped_too(false)]
+fn a_setting_that_an_apply_removes_stays_removed(
+    #[case] keeps_copy: bool,
+    #[values("approval", "hold")] dropped: &str,
+) {
+    let mut story = Story::updated_after(&[]);
+    story.edit(&[("min-age", "1h"), ("approval", "all"), ("hold", "true")]);
+    let exported = story.case.workload().annotations["belay.dev/held"].clone();
+    story.case.workload().has_held_in_file = true;
+    story.edit(&[("min-age", "")]);
+
+    story.case.workload().has_held_in_file = keeps_copy;
+    story.edit(&[(dropped, ""), ("held", if keeps_copy { &exported } else { "" })]);
+
+    let mut left = vec!["approval", "hold", "repo"];
+    left.retain(|name| *name != dropped);
+    let names: Vec<_> = story.settings().keys().map(|key| key.replace("belay.dev/", "")).collect();
+    assert_eq!(names, left);
+    assert_eq!(story.case.settle(DAY), []);
+}
+
+#[test]
+fn an_undo_puts_the_settings_of_an_exported_file_back() {
+    let mut story = Story::updated_after(&[("bake", "20s")]);
+    story.case.workload().has_held_in_file = true;
+    story.edit(&[("approval", "all")]);
+    let before = story.settings();
+
+    story.undo();
+    story.case.settle(HOUR);
+    assert_eq!(story.settings(), before);
+}
+
 #[test]
 fn an_undo_to_a_replica_set_from_before_belay_keeps_the_workload_followed() {
     let mut story = Story::updated_after(&[]);

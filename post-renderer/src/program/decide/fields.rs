@@ -18,7 +18,7 @@ use crate::{
     cluster::ObjectRef,
     program::{
         cli::Fields,
-        read::{RelatedObjects, Run, ScaledWorkload, SharedObject, may_be_a_job},
+        read::{RelatedObjects, Run, ScaledWorkload, SharedObject, Workload, may_be_a_job},
     },
     report::{FieldLine, Report},
     scan::{HOOK_ANNOTATION, Object, ParsedObjects, ScannedWorkload},
@@ -90,6 +90,11 @@ impl DecidedField {
     /// Whether this keeps a live value that differs from the chart's.
     pub(crate) fn keeps_another_value(&self) -> bool {
         self.verdict.decision.keeps() && self.verdict.chart != self.verdict.live
+    }
+
+    pub(crate) fn keeps_replicas_of(&self, workload: &Workload<'_>) -> bool {
+        self.keeps_another_value()
+            && self.location == FieldLocation::in_workload(workload.scanned, &replicas::path())
     }
 
     pub(crate) fn keeps_a_secret(&self) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_api::{
     NamedValue as _, Release, ReleaseTarget, annotations::AnnotationKey, target::Gate,
 };
-use belay_ownership::conflict::ReportedConflict;
+use belay_ownership::{Operation, conflict::ReportedConflict};
 use belay_render_rules::{
     Comparison, FetchError, SharedFields,
     history::ChartChange,
@@ -315,9 +315,8 @@ fn has_changed_tag(run: &Run<'_>, workload: &Workload<'_>) -> bool {
     workload.followed_containers().any(|container| {
         let Some(chart) = container.image.as_deref() else { return false };
         let Some(live) = workload.live_image(container) else { return false };
-        let path = workload.scanned.kind.image_path(&container.full_name());
-        let may_be_changed = match &workload.previous {
-            Ok(previous) => previous.change_of(&path, chart) != ChartChange::No,
+        let may_be_changed = match workload.change_of(&container.full_name(), chart) {
+            Ok(change) => change != ChartChange::No,
             Err(_) => run.context.is_deploying(),
         };
         may_be_changed && !is_same_version(chart, live)
@@ -335,11 +334,22 @@ fn replicas_to_decide(
     }
 
     let Some(live) = workload.live() else { return Ok(None) };
-    let Some(count) = live.replicas(workload.scanned.replicas.as_deref()) else { return Ok(None) };
+    let Some(mut count) = live.replicas(workload.scanned.replicas.as_deref()) else {
+        return Ok(None);
+    };
+    let last_apply = workload.last_apply.as_ref();
+    count.in_last_file = last_apply.and_then(|apply| apply.replicas_in_file(count.live));
+
     // If neither the chart nor the deployed revision sets a number, and Helm does not own it, Helm
-    // leaves the live one alone although the two differ.
-    let had_none =
-        || workload.previous.as_ref().is_ok_and(|old| old.stored(&replicas::path()).is_null());
+    // leaves the live one alone although the two differ. So does kubectl, if its last apply had none.
+    let had_none = || match (last_apply, &workload.previous) {
+        (Some(apply), _) => !apply.has(&replicas::path()),
+        (None, Ok(deployed)) => deployed.stored(&replicas::path()).is_null(),
+        // A server-side apply may have any name, and removes only a field that it owns.
+        (None, Err(_)) => {
+            run.is_pipe && count.owners.iter().all(|owner| owner.operation() != Operation::Apply)
+        }
+    };
     let is_changed = count.differ() && !count.is_untouched(&run.settings, had_none);
     Ok(if is_changed || count.is_equal_by_chance(&run.settings) { Some(count) } else { None })
 }

@@ -1,4 +1,4 @@
-//! Joins a rendered workload with its live object and with Helm's earlier revisions of it.
+//! Joins a rendered workload with its live object and with what Helm or kubectl has applied before.
 
 use std::fmt;
 
@@ -11,12 +11,15 @@ use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
     ImageQuestion, LiveState, Role,
     by_hand::{Effect, Setting},
-    history::{PreviousObject, UnknownPrevious},
+    history::{ChartChange, PreviousObject, UnknownPrevious},
     kept::{Following, is_same_product},
 };
 use belay_workload::{
-    AppliedContainers, ContainerChoice, ContainerName, LiveContainer, annotations::Source,
-    image::ImageRef, is_helm, is_interactive_tool, order::Order,
+    AppliedContainers, ContainerChoice, ContainerName, LiveContainer,
+    annotations::{LastApply, Piped, Source},
+    image::ImageRef,
+    is_helm, is_interactive_tool,
+    order::Order,
 };
 use serde_json::json;
 
@@ -44,6 +47,10 @@ pub(crate) struct Workload<'a> {
     pub(crate) revisions: Vec<PreviousObject<'a>>,
     /// The workload in the revision that an automatic rollback restores, if that is another one.
     pub(crate) restored_on_failure: Option<PreviousObject<'a>>,
+    /// In a pipe, the manifest that kubectl has applied last.
+    pub(crate) last_apply: Option<LastApply<'a>>,
+    /// What the file said then, if that apply came through `belay`.
+    pub(crate) piped: Option<Piped>,
     /// The containers that Belay follows now, by the live images and annotations.
     pub(crate) followed_now: Vec<ContainerName>,
     /// Those that it follows after the upgrade.
@@ -79,9 +86,16 @@ impl<'a> Workload<'a> {
                 .restored_on_failure
                 .as_ref()
                 .and_then(|history| history.find(&object).ok()),
+            last_apply: None,
+            piped: None,
             followed_now: Vec::new(),
             followed_next: Vec::new(),
         };
+        if is_piped {
+            workload.last_apply = workload.live().and_then(LiveWorkload::last_apply);
+            let annotation = workload.last_apply.as_ref().and_then(LastApply::piped);
+            workload.piped = annotation.and_then(Piped::parse);
+        }
         workload.followed_now = workload.live().map(LiveWorkload::followed).unwrap_or_default();
         if !scanned.is_hook && workload.upcoming_annotation(AnnotationKey::Repo).is_some() {
             workload.followed_next = workload.choose_containers();
@@ -151,10 +165,60 @@ impl<'a> Workload<'a> {
             && self.is_owned_only_by_helm(container)
     }
 
-    /// The image that the chart rendered in the revision that Helm diffs against.
-    pub(crate) fn earlier_chart_image(&self, container: &Container) -> Option<&'a str> {
-        let path = self.scanned.kind.image_path(&container.full_name());
-        self.previous.as_ref().ok()?.rendered_text(&path)
+    /// What the file said in the last pipe, if Belay followed the workload then.
+    pub(crate) fn earlier_file(&self) -> Option<&Piped> {
+        self.piped.as_ref().filter(|piped| !piped.images.is_empty())
+    }
+
+    /// The image that the file had in the last pipe, or that the chart rendered in the revision that
+    /// Helm diffs against.
+    pub(crate) fn earlier_chart_image(&self, container: &Container) -> Option<&str> {
+        let name = container.full_name();
+        match self.earlier_file() {
+            Some(file) => file.images.get(&name).map(String::as_str),
+            None => {
+                self.previous.as_ref().ok()?.rendered_text(&self.scanned.kind.image_path(&name))
+            }
+        }
+    }
+
+    /// Whether the file or the chart, which now has `image` for a container, had another one then.
+    pub(crate) fn change_of(
+        &self,
+        name: &ContainerName,
+        image: &str,
+    ) -> Result<ChartChange, &UnknownPrevious> {
+        let Some(file) = self.earlier_file() else {
+            return Ok(self
+                .previous
+                .as_ref()?
+                .change_of(&self.scanned.kind.image_path(name), image));
+        };
+        let is_same = file.images.get(name).is_some_and(|earlier| earlier == image.trim());
+        Ok(if is_same { ChartChange::No } else { ChartChange::Yes })
+    }
+
+    /// Whether the last pipe or the deployed revision had a field, so that it is deleted if this
+    /// manifest lacks it.
+    fn was_in_manifest(&self, path: &FieldPath) -> bool {
+        match (self.earlier_file(), &self.last_apply) {
+            (Some(_), Some(apply)) => apply.has(path),
+            _ => self.previous.as_ref().is_ok_and(|old| !old.stored(path).is_null()),
+        }
+    }
+
+    /// Whether `belay` has written a container's `live` image in place of the file's or the chart's.
+    fn was_kept(&self, name: &ContainerName, live: &str) -> bool {
+        let path = self.scanned.kind.image_path(name);
+        if let Some(file) = self.earlier_file() {
+            return file.is_from_file(name, live) == Some(false)
+                && self.last_apply.as_ref().is_some_and(|apply| apply.owns(&path));
+        }
+
+        // The revision then stores it together with a comment that records the chart's own value.
+        self.previous.as_ref().is_ok_and(|previous| {
+            previous.chart_values().contains_key(&path) && previous.stored(&path) == live
+        })
     }
 
     /// The name of its target, if Belay follows it after the upgrade.
@@ -235,7 +299,7 @@ impl<'a> Workload<'a> {
             is_by_hand: is_held_by_person || (has_other_owner && !is_put_back),
             is_put_back,
             is_unchanged: is_unchanged && !is_undone,
-            was_in_manifest: self.previous.as_ref().is_ok_and(|old| !old.stored(&path).is_null()),
+            was_in_manifest: self.was_in_manifest(&path),
         })
     }
 
@@ -361,14 +425,8 @@ impl<'a> Workload<'a> {
         } else {
             AfterUpgrade::WorkloadNotFollowed
         };
-        let path = self.scanned.kind.image_path(&name);
         workload.to_live_state(&name, after_upgrade, |image| {
-            // `belay` has kept an image if the deployed revision stores it together with a comment
-            // that records the chart's own value.
-            container.image.as_deref() != Some(image)
-                && self.previous.as_ref().is_ok_and(|previous| {
-                    previous.chart_values().contains_key(&path) && previous.stored(&path) == image
-                })
+            container.image.as_deref() != Some(image) && self.was_kept(&name, image)
         })
     }
 }

@@ -249,6 +249,7 @@ impl NotifiedTarget<'_> {
             last_activation(other).is_some_and(|run| {
                 Some(&run.start_time) >= replaced.end_time.as_ref()
                     && began(other, run) == Began::Accepted
+                    && history::is_begun_by_helm(other, run)
             })
         })?;
         Some(tag(accepted))

@@ -236,7 +236,7 @@ pub(super) fn record_foreign(
         before.is_none_or(|before| target.is_of_repository(container, &before.asked))
     });
     let has_wanted_repositories =
-        || has_same_repositories || target.why_helm_image_is_wanted().is_some();
+        || has_same_repositories || target.why_image_is_wanted().is_some();
 
     // A Release of another target may have taken the name.
     let name = target.release_name(&version);
@@ -273,7 +273,7 @@ fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
             .iter()
             .any(|image| target.version_of_image(&image.asked).tag != version);
         let is_new =
-            version != tag(replaced) || was_mixed || target.why_helm_image_is_wanted().is_some();
+            version != tag(replaced) || was_mixed || target.why_image_is_wanted().is_some();
         return is_new.then_some(version);
     }
 

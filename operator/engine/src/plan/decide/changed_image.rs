@@ -156,7 +156,7 @@ fn block_and_accept<'a>(
     // need to wait if a mark has already shown that the image is wanted.
     let mark_due = time::after_signed(ended, MARK_DELAY);
     if is_helm(change.manager)
-        && target.why_helm_image_is_wanted().is_none()
+        && target.why_image_is_wanted().is_none()
         && !findings.is_due_or_wake(mark_due, target.now)
     {
         findings

@@ -76,7 +76,9 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     }
 
     let owners = target.other_owners();
+    let is_wanted = target.why_image_is_wanted().is_some();
     if let [owner] = owners[..]
+        && !is_wanted
         && let Some(method) = accidental_apply(target, owner)
     {
         let replaced = unrepaired_release(target, &replaced).unwrap_or(replaced);
@@ -84,10 +86,11 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
         return Some(Meaning::Accident { change, is_certain: false });
     }
 
-    // A manifest that names the bare tag, which is the fixed tag without a digest, says nothing
-    // about which digest anybody wants.
+    // A server-side apply counts as a person's edit, with two exceptions. An accepted image stops no
+    // updates. And a manifest that names the bare tag, which is the fixed tag without a digest, says
+    // nothing about which digest anybody wants.
     let is_tool = |owner: &FieldOwner| {
-        target.is_tool(owner) || (target.runs_bare_tag() && owner.is_kubectl_apply())
+        target.is_tool(owner) || (owner.is_kubectl_apply() && (is_wanted || target.runs_bare_tag()))
     };
 
     // If a person and a tool both own an image, the person's write counts. An image without an
@@ -107,15 +110,15 @@ fn accidental_apply(target: &Target<'_>, owner: &FieldOwner) -> Option<Method> {
         return None;
     }
 
-    let active = target.active?;
-    if open_activation(active).is_some_and(|run| Cause::from_run(active, run).is_piped) {
+    if target.is_begun_by_pipe() {
         return Some(Method::Pipe);
     }
     is_from_unchanged_file(target, &owner.manager).then_some(Method::UnchangedFile)
 }
 
-/// Whether the live version is the one that kubectl deployed last, or the one that Belay's first
-/// update replaced. The two differ if another tool has updated the workload before Belay.
+/// Whether the live version is the one that the file had in the last pipe, the one that kubectl
+/// deployed last, or the one that Belay's first update replaced. The last two differ if another tool
+/// has updated the workload before Belay.
 fn is_from_unchanged_file(target: &Target<'_>, manager: &str) -> bool {
     let in_file = [
         target.last_written_by(manager),
@@ -126,8 +129,11 @@ fn is_from_unchanged_file(target: &Target<'_>, manager: &str) -> bool {
         let cause = last_activation(replaced).map(|run| Cause::from_run(replaced, run));
         cause.is_some_and(|cause| cause.began != Began::Other || cause.is_piped)
     });
-    replaces_belays_version
-        && in_file.into_iter().flatten().any(|release| target.history.is_active(release))
+    // In a pipe, Belay saves the file's images whether they are new or not.
+    let is_as_in_last_pipe = target.piped().is_none() && target.runs_saved_file();
+    let has_run_from_file =
+        in_file.into_iter().flatten().any(|release| target.history.is_active(release));
+    replaces_belays_version && (is_as_in_last_pipe || has_run_from_file)
 }
 
 /// Whether the workload still has the image that it was created with, or had when Belay first saw
@@ -156,7 +162,7 @@ fn interpret_tool<'a>(
         return Meaning::Choice(change);
     }
 
-    if let Some(acceptance) = target.why_helm_image_is_wanted() {
+    if let Some(acceptance) = target.why_image_is_wanted() {
         // A chart that moves to another repository brings its old tag along unasked, so a lower
         // version there is no rollback.
         let is_lower = acceptance == Began::Accepted

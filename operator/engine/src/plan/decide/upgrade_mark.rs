@@ -126,17 +126,19 @@ fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
     is_from_upgrade.then(|| write_block(kept, &Block { until: Some(target.now), ..block.clone() }))
 }
 
-/// The Release on which the post-renderer has started a recreated workload, in place of the chart's
-/// image. Belay applies it all the same, because the guard protects only an image that Belay has
-/// written. No pod restarts.
+/// The Release on which the post-renderer has started a new workload, in place of the chart's or the
+/// file's image. Belay applies it all the same, because the guard protects only an image that Belay
+/// has written. No pod restarts.
 pub(super) fn release_to_take_ownership_of<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let active = target.active?;
-    let mark = target.mark_on_workload()?;
 
     let mut containers = target.settings.containers.iter();
-    let came_with_workload = mark.time() <= target.workload.created
-        && containers.any(|container| mark.ran_at_start(target.live_image_of(container)))
-        && activations(active).iter().any(|run| !target.is_of_this_workload(run));
+    let is_recreated_by_helm = target.mark_on_workload().is_some_and(|mark| {
+        mark.time() <= target.workload.created
+            && containers.any(|container| mark.ran_at_start(target.live_image_of(container)))
+            && activations(active).iter().any(|run| !target.is_of_this_workload(run))
+    });
+    let came_with_workload = is_recreated_by_helm || target.is_begun_by_pipe();
     let is_unclaimed = target.release_annotation().is_none() && !target.owns_images();
     (came_with_workload && is_unclaimed && !target.workload.rollout.paused).then_some(active)
 }

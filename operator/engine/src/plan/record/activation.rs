@@ -23,7 +23,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
-    annotations::is_interactive_tool,
+    annotations::{is_interactive_tool, is_kubectl},
     history::{
         Began, Cause, activations, announced_reason, attempts, causes_annotation,
         causes_by_ordinal, end_time, forget_runs, from_release_name, has_failed, last_activation,
@@ -212,8 +212,10 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
     if !target.has_applied(release) {
         let is_first = target.releases().all(|other| activations(other).is_empty());
         let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
-        let began = target.why_helm_image_is_wanted().unwrap_or(Began::Other);
+        let began = target.why_image_is_wanted().unwrap_or(Began::Other);
         let initiator = match began {
+            // The name tells which version kubectl has deployed last.
+            _ if is_kubectl(target.owner_name()) => target.owner_name(),
             Began::Accepted => ACCEPTED,
             Began::AcceptedRepository => ACCEPTED_REPOSITORY,
             Began::Undone => UNDONE,
@@ -254,11 +256,8 @@ fn explain_start(target: &Target<'_>, release: &Release) -> Start {
 /// Keeps what only the workload shows of another manager's write, because the next write erases it.
 fn describe_foreign_write(target: &Target<'_>, release: &Release, began: Began) -> Cause {
     let [owner] = target.other_owners()[..] else { return Cause::new(began) };
-    let is_marked =
-        target.workload.annotation(&target.operator.prefix, AnnotationKey::Piped).is_some();
     Cause {
-        // `belay` cannot have read a version from this workload that has never run on it.
-        is_piped: is_marked && owner.is_any_kubectl_apply() && target.has_run_here(release),
+        is_piped: target.is_kept_by_pipe(release),
         is_undo: is_interactive_tool(&owner.manager) && !owner.applies,
         ..Cause::new(began)
     }

@@ -226,10 +226,10 @@ impl<'a> Target<'a> {
         Some(earlier.unwrap_or(replaced))
     }
 
-    /// Why Helm was right to write the live image, if it was: a person has accepted it, or
-    /// undoing an upgrade has brought it back. The activation remembers that, because the next
-    /// upgrade replaces the mark.
-    pub(crate) fn why_helm_image_is_wanted(&self) -> Option<Began> {
+    /// Why Helm or kubectl was right to write the live image, if it was: a person has accepted it,
+    /// or undoing an upgrade has brought it back. The activation remembers that, because the next
+    /// upgrade or pipe replaces the mark.
+    pub(crate) fn why_image_is_wanted(&self) -> Option<Began> {
         if let Some(active) = self.active
             && let Some(run) = open_activation(active)
         {
@@ -237,6 +237,10 @@ impl<'a> Target<'a> {
             if matches!(began, Began::Accepted | Began::AcceptedRepository | Began::Undone) {
                 return Some(began);
             }
+        }
+
+        if self.is_accepted_in_pipe() {
+            return Some(self.kind_of_acceptance());
         }
 
         let mark = self.upgrade_mark()?;
@@ -254,12 +258,15 @@ impl<'a> Target<'a> {
             let kept = self.kept_by_upgrade(replaced?)?;
             return self.history.is_active(kept).then_some(Began::Undone);
         }
+        Some(self.kind_of_acceptance())
+    }
 
+    fn kind_of_acceptance(&self) -> Began {
         let live_repository = repository_of(self.live_image());
-        let has_same_repository = replaced.into_iter().flat_map(images).any(|image| {
+        let has_same_repository = self.last_active().into_iter().flat_map(images).any(|image| {
             repository_of(image.stored.as_ref().unwrap_or(&image.asked)) == live_repository
         });
-        Some(if has_same_repository { Began::Accepted } else { Began::AcceptedRepository })
+        if has_same_repository { Began::Accepted } else { Began::AcceptedRepository }
     }
 
     /// Whether the image that this upgrade accepted has already run and been replaced. An image is

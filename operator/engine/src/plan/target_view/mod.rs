@@ -12,6 +12,7 @@ mod lineage;
 mod member;
 mod order;
 mod owners;
+mod pipe;
 mod pods;
 mod rebuild;
 mod route;

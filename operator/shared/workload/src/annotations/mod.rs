@@ -3,7 +3,9 @@
 //! Annotations are parsed only here. An invalid one gives an [`AnnotationProblem`] with its key and
 //! value, and stops the target's updates.
 
+mod last_apply;
 mod managers;
+mod piped;
 mod problem;
 mod read;
 mod repo;
@@ -18,7 +20,9 @@ use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{
+    last_apply::{LAST_APPLIED, LastApply},
     managers::Adopt,
+    piped::Piped,
     problem::AnnotationProblem,
     read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations, target_name},
     repo::{InvalidRepo, RepoSlug},

@@ -1,0 +1,86 @@
+//! The annotation `piped`, in which a pipe through `belay` remembers what the file said.
+//!
+//! kubectl stores only `belay`'s output, which has the running image in place of the file's. So
+//! without this annotation, neither the next pipe nor the operator could tell whether somebody has
+//! changed the file. It holds nothing of the live workload, so an update leaves `kubectl diff` empty.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::ContainerName;
+
+/// The value of the annotation, which is stored as JSON.
+///
+/// Users upgrade `belay` and the operator separately, so both must ignore unknown fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Piped {
+    /// The file's images of the followed containers.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub images: BTreeMap<ContainerName, String>,
+    /// The file's replica count, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<i64>,
+    /// The file's images that this run has accepted in place of the running ones. The chart's guard
+    /// searches the text after this key, so it must be the last one.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub accepted: BTreeSet<String>,
+}
+
+impl Piped {
+    /// What version 0.8.0 wrote if it kept the running images. It says nothing about the file.
+    pub const OLD_VALUE: &str = "true";
+
+    /// Returns `None` for [`Self::OLD_VALUE`], and for a damaged value.
+    pub fn parse(annotation: &str) -> Option<Self> {
+        serde_json::from_str(annotation).ok()
+    }
+
+    pub fn to_annotation(&self) -> String {
+        // Serializing strings and numbers cannot fail.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    /// Whether a container's live image is the file's. `None` if the file's is not recorded.
+    pub fn is_from_file(&self, container: &ContainerName, live: &str) -> Option<bool> {
+        Some(names_image(self.images.get(container)?, live))
+    }
+
+    /// Whether a person has accepted this live image.
+    pub fn accepts(&self, live: &str) -> bool {
+        self.accepted.iter().any(|accepted| names_image(accepted, live))
+    }
+}
+
+/// Whether `live` is the `listed` image, which admission may have redirected or given a digest.
+fn names_image(listed: &str, live: &str) -> bool {
+    let listed = listed.rsplit('/').next();
+    let live = live.rsplit('/').next();
+    listed == live || listed == live.and_then(|name| name.split('@').next())
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::no_image(r#"{"replicas":0}"#)]
+    #[case::kept(r#"{"images":{"app":"r/till:4.1.0","init:schema":"r/till:4.1.0"}}"#)]
+    #[case::accepted(
+        r#"{"images":{"app":"r/till:4.1.0"},"replicas":2,"accepted":["r/till:4.1.0"]}"#
+    )]
+    fn the_stored_text_is_written_back_as_it_is(#[case] text: &str) {
+        assert_eq!(Piped::parse(text).unwrap().to_annotation(), text);
+    }
+
+    #[rstest]
+    #[case::old(Piped::OLD_VALUE, false)]
+    #[case::damaged(r#"{"images":"#, false)]
+    #[case::from_a_later_version(r#"{"replicas":2,"colour":"red"}"#, true)]
+    fn only_an_object_says_what_the_file_said(#[case] text: &str, #[case] is_read: bool) {
+        assert_eq!(Piped::parse(text).is_some(), is_read);
+    }
+}
