@@ -49,7 +49,7 @@ pub(crate) fn change_in_chart(
 /// The chart's image in the deployed revision. Of a long image, a comment has only a digest, which
 /// still shows whether that was the `live` one.
 pub(super) fn earlier_image<'a>(
-    workload: &Workload<'a>,
+    workload: &'a Workload<'_>,
     container: &Container,
     live: &'a str,
 ) -> Option<&'a str> {
