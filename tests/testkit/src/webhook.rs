@@ -1,8 +1,12 @@
 //! A mutating admission webhook for Deployments.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    io::{self, Write as _},
+    net::TcpStream,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use data_encoding::BASE64;
@@ -20,6 +24,7 @@ use crate::{
     cluster::{FIELD_MANAGER, chain},
     https::JsonServer,
     objects::Workload,
+    registry::Registry,
     wait,
 };
 
@@ -45,6 +50,21 @@ impl Webhook {
             json!([{ "op": "replace", "path": IMAGE, "value": image }])
         };
         Self::start(cluster, namespace, mutate).await
+    }
+
+    /// Starts a webhook that appends its digest in `registry` to the first image, as the checkers
+    /// of signatures do. It ignores the image's host, and leaves an image that it cannot find.
+    pub async fn for_digests(
+        cluster: &Cluster,
+        namespace: &str,
+        registry: &Registry,
+    ) -> Result<Self, TestbedError> {
+        let host = registry.host().to_owned();
+        let append = move |image: &str| match find_digest(&host, image) {
+            Some(digest) => format!("{image}@{digest}"),
+            None => image.to_owned(),
+        };
+        Self::for_images(cluster, namespace, append).await
     }
 
     /// Registers a webhook and waits until the API server calls it. `mutate` returns a JSON patch.
@@ -97,6 +117,24 @@ impl Webhook {
         .await?;
         Ok(Self { _server: server })
     }
+}
+
+/// The digest of an image that has only a tag. This blocks, because a handler cannot be async.
+fn find_digest(registry: &str, image: &str) -> Option<String> {
+    if image.contains('@') {
+        return None;
+    }
+    let (_, path) = image.split_once('/')?;
+    let (repository, tag) = path.split_once(':')?;
+
+    let request = format!(
+        "HEAD /v2/{repository}/manifests/{tag} HTTP/1.1\r\nHost: {registry}\r\n\
+         Accept: application/vnd.oci.image.manifest.v1+json\r\nConnection: close\r\n\r\n"
+    );
+    let mut stream = TcpStream::connect(registry).ok()?;
+    stream.write_all(request.as_bytes()).ok()?;
+    let head = io::read_to_string(stream).ok()?.to_ascii_lowercase();
+    head.lines().find_map(|line| line.strip_prefix("docker-content-digest: ")).map(str::to_owned)
 }
 
 fn admit(request: &Value, mutate: impl Fn(&Value) -> Value) -> Value {

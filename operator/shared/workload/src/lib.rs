@@ -30,5 +30,5 @@ pub use self::{
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_interactive_tool, is_kubectl},
     spec::{Spec, TemplatePodSpec},
-    upgrade_mark::{UpgradeMark, UpgradeStart, last_write_by_helm},
+    upgrade_mark::{UpgradeMark, UpgradeStart, is_listed_as, last_write_by_helm},
 };

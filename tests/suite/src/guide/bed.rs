@@ -24,6 +24,7 @@ use belay_testkit::{
     github::{GitHub, LimitSettings, NewRelease, Rights},
     operator::ChartNode,
     registry::{Front, Registry},
+    webhook::Webhook,
 };
 use tokio::sync::OnceCell;
 
@@ -96,6 +97,13 @@ impl Bed {
     pub async fn company_registry(&self, page: &str, authority: &Authority) -> Result<Front> {
         let serving = authority.server("registry", &[])?;
         Ok(self.desk.registry.front_with_tls(&format!("acme-{page}/web"), LOGIN, &serving).await?)
+    }
+
+    /// Creates the namespace of a page, behind a webhook that appends digests to its images.
+    pub async fn append_digests(&self, page: &str) -> Result<Webhook> {
+        let namespace = format!("shop-{page}");
+        self.cluster.tool(Binary::Kubectl)?.args(["create", "namespace", &namespace]).ok().await?;
+        Ok(Webhook::for_digests(self.cluster, &namespace, &self.desk.registry).await?)
     }
 
     /// The shared cluster in which Belay watches all namespaces.

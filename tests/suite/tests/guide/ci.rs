@@ -171,8 +171,6 @@ $ helm upgrade belay "$CHART" -n belay-system --reset-then-reuse-values --wait \
 ```
 "#;
 
-const KEEP: &str = "helmGuard=keep";
-
 /// Fills a folder with the programs and the scripts of both jobs for commits. Returns the commands
 /// that tell a story where those files are.
 pub(super) fn serve_jobs(served: &Path) -> Result<String> {
@@ -200,7 +198,8 @@ struct Pipelines {
 
 impl Pipelines {
     async fn start(helm: Major, values: &[&str]) -> Result<Self> {
-        let options = Options { mutating_policies: values.contains(&KEEP), ..Options::default() };
+        let mutating_policies = values.iter().any(|value| value.starts_with("helmGuard="));
+        let options = Options { mutating_policies, ..Options::default() };
         let private = PrivateCluster::start(options).await?;
         let bed = Bed::installed_in(private.cluster, values).await?;
 
@@ -261,13 +260,23 @@ async fn copies_of_earlier_jobs_keep_working(
 
 #[rstest]
 #[tokio::test]
-async fn exhaustive_the_guard_lets_both_jobs_pass(
+async fn exhaustive_the_mutating_guard_lets_both_jobs_pass(
     #[values(Major::Three, Major::Four)] helm: Major,
-    #[values("helmGuard=deny", KEEP)] guard: &str,
+    #[values("helmGuard=deny", "helmGuard=keep")] guard: &str,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &[guard]).await?;
     let stories = ["people", "autoscaler", "image", "two-steps"];
     try_join_all(stories.map(|name| pipelines.play(name))).await.map(drop)
+}
+
+#[rstest]
+#[tokio::test]
+async fn the_job_for_commits_works_behind_a_webhook_that_appends_digests(
+    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
+) -> Result<()> {
+    let pipelines = Pipelines::start(helm, &[]).await?;
+    let _webhook = pipelines.bed.append_digests("people").await?;
+    pipelines.play("people").await
 }
 
 /// Installs the release `web` at 1.0.0, and waits until that version is healthy.

@@ -13,7 +13,7 @@
 //! ones, for example with `--accept-image`.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
-use belay_workload::UpgradeMark;
+use belay_workload::{UpgradeMark, is_listed_as};
 use jiff::Timestamp;
 
 use super::{Target, images::repository_of};
@@ -176,7 +176,12 @@ impl<'a> Target<'a> {
     /// Anybody who may write a Release can forge a saved mark, so the workload itself must show the
     /// earlier repository.
     pub(crate) fn image_before_undone_move(&self, accepted: &str) -> Option<&str> {
-        let mark = self.upgrade_mark().filter(|mark| mark.accepted.contains(accepted))?;
+        // The registry is what has changed here, so the whole image counts.
+        let mark = self.upgrade_mark()?;
+        if !mark.accepted.iter().any(|listed| is_listed_as(listed, accepted)) {
+            return None;
+        }
+
         let moved: ImageRef = accepted.parse().ok()?;
         let lent = self.workload.applied.unreturned_image.as_deref();
         let written = self.images_by_helm().map(|owned| owned.image);
@@ -286,6 +291,10 @@ impl<'a> Target<'a> {
     }
 }
 
+/// The post-renderer reads the workload, so its mark has an image as the API server has stored it.
+/// A webhook may have added a digest to the one that Belay asked for.
 fn has_image(release: &Release, is_wanted: impl Fn(&str) -> bool) -> bool {
-    images(release).iter().any(|image| is_wanted(&image.asked))
+    images(release)
+        .iter()
+        .any(|image| is_wanted(&image.asked) || image.stored.as_deref().is_some_and(&is_wanted))
 }

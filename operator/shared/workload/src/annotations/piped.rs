@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::ContainerName;
+use crate::upgrade_mark::names_image;
 
 /// The value of the annotation, which is stored as JSON.
 ///
@@ -51,13 +52,6 @@ impl Piped {
     pub fn accepts(&self, live: &str) -> bool {
         self.accepted.iter().any(|accepted| names_image(accepted, live))
     }
-}
-
-/// Whether `live` is the `listed` image, which admission may have redirected or given a digest.
-fn names_image(listed: &str, live: &str) -> bool {
-    let listed = listed.rsplit('/').next();
-    let live = live.rsplit('/').next();
-    listed == live || listed == live.and_then(|name| name.split('@').next())
 }
 
 #[cfg(test)]
