@@ -84,8 +84,12 @@ pub(super) fn object_name(text: &str) -> Parsed<String> {
 
 /// Parses the name of Belay's own field manager.
 pub(super) fn belay_field_manager(text: &str) -> Parsed<String> {
-    let reserved =
-        [names::PAUSE_FIELD_MANAGER, names::STATUS_FIELD_MANAGER, names::PLUGIN_FIELD_MANAGER];
+    let reserved = [
+        names::PAUSE_FIELD_MANAGER,
+        names::SELECTOR_FIELD_MANAGER,
+        names::STATUS_FIELD_MANAGER,
+        names::PLUGIN_FIELD_MANAGER,
+    ];
 
     let name = field_manager(text)?;
     if reserved.contains(&name.as_str()) {

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
     annotations::{AnnotationKey, Mode},
+    names::SELECTOR_FIELD_MANAGER,
 };
 use belay_ownership::{Entry, FieldPath, Operation, Ownership};
 use belay_workload::{AppliedContainers, is_setting, last_write_by_helm, loan::Loan};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{WorkloadKind, WorkloadObject};
+use super::{REVISION_ANNOTATION, WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
@@ -62,6 +63,9 @@ pub struct WorkloadFacts {
     /// The containers to which the operator last applied an image.
     #[serde(default)]
     pub applied: AppliedContainers,
+    /// Its `spec.selector`, if the operator has yet to share that. See `plan::selector`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector_to_share: Option<Box<serde_json::Value>>,
     /// When Helm last changed any of its fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_wrote: Option<Timestamp>,
@@ -151,6 +155,25 @@ impl Undo {
     }
 }
 
+/// The selector of a Deployment that `kubectl rollout undo` could take back to an earlier revision,
+/// and in whose `managedFields` the operator has no entry.
+fn selector_to_share(
+    object: &WorkloadObject,
+    ownership: &Ownership,
+    applied: &AppliedContainers,
+) -> Option<Box<serde_json::Value>> {
+    let revision = object.metadata.annotations.as_ref()?.get(REVISION_ANNOTATION)?;
+    let can_be_undone = object.kind == WorkloadKind::Deployment && revision != "1";
+    let has_entry = !applied.owned.is_empty()
+        || !applied.edited.is_empty()
+        || ownership.entries().any(|entry| entry.manager() == SELECTOR_FIELD_MANAGER);
+    if !can_be_undone || has_entry {
+        return None;
+    }
+
+    serde_json::to_value(object.spec.selector.as_ref()?).ok().map(Box::new)
+}
+
 impl WorkloadFacts {
     /// Reads a workload. `release_key` is the whole key of the `release` annotation.
     pub fn from_object(object: &WorkloadObject, release_key: &str) -> Self {
@@ -207,6 +230,7 @@ impl WorkloadFacts {
             has_held_in_file,
             annotation_owners: field_owners(&ownership, &release_path),
             undo: Undo::find(object, &ownership, prefix).map(Box::new),
+            selector_to_share: selector_to_share(object, &ownership, &applied),
             applied,
             containers: containers.collect(),
             helm_wrote: last_write_by_helm(&ownership),

@@ -11,5 +11,8 @@ pub use belay_workload::{
 
 pub use self::object::{RESTARTED_AT, WorkloadObject, WorkloadStatus};
 
+/// The annotation in which the Deployment controller numbers a Deployment's pod templates.
+pub const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
+
 /// The label that ties a pod to a revision of its StatefulSet.
 pub const REVISION_LABEL: &str = "controller-revision-hash";

@@ -176,6 +176,7 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             undo: None,
+            selector_to_share: None,
             has_held_in_file: false,
             applied: AppliedContainers { owned, edited, ..AppliedContainers::default() },
             helm_wrote: None,

@@ -140,6 +140,7 @@ impl Case {
             lacks_copied_settings: false,
             annotation_owners: Vec::new(),
             undo: None,
+            selector_to_share: None,
             applied: AppliedContainers::default(),
             containers: vec![ContainerState {
                 live: LiveContainer { name: "app".parse().unwrap(), image: image(version) },

@@ -16,6 +16,8 @@ use crate::limits;
 pub const IMAGE_FIELD_MANAGER: &str = "belay-operator";
 /// The field manager of the annotations that the operator does not apply with the images.
 pub const ANNOTATIONS_FIELD_MANAGER: &str = "belay";
+/// The field manager that shares a Deployment's `spec.selector`, as a sign that Belay follows it.
+pub const SELECTOR_FIELD_MANAGER: &str = "belay-operator-selector";
 /// The field manager that pauses a ScaledObject.
 pub const PAUSE_FIELD_MANAGER: &str = "belay-operator-pause";
 /// The field manager for the operator's writes to Belay's own kinds, above all to their status.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{annotations::ContainerName, observed::WorkloadFacts, slim::ReplicaSet};
-
-/// The annotation in which the Deployment controller numbers its ReplicaSets.
-const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
+use belay_engine::{
+    annotations::ContainerName, observed::WorkloadFacts, slim::ReplicaSet,
+    workload::REVISION_ANNOTATION,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ReplicaSetFacts {

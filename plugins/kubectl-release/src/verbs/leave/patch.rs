@@ -1,11 +1,11 @@
 //! Builds the patch with which Belay lets go of a workload.
 //!
-//! One JSON patch removes the operator's `managedFields` entry and Belay's annotations. It tests
+//! One JSON patch removes the operator's `managedFields` entries and Belay's annotations. It tests
 //! the resourceVersion and the manager's name first. The image stays and has no owner, so the next
 //! upgrade takes it without a conflict. Applying the image under Helm's manager name instead would
 //! drop every other field that Helm owns.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, names::SELECTOR_FIELD_MANAGER};
 use belay_engine::annotations::{COPIES_LEFT, OWN_ANNOTATIONS, is_interactive_tool};
 use belay_render_rules::loan::Ledger;
 use json_patch::{
@@ -48,7 +48,7 @@ pub(super) fn build_patch(
     }
 
     let entries = returned.as_deref().unwrap_or(workload.managed_fields());
-    let operator_indices = indices_of_manager(entries, &live.operator_manager);
+    let operator_indices = indices_of_operator(entries, &live.operator_manager);
     // The API server would treat an empty list as a request to reset all ownership.
     if !operator_indices.is_empty() && operator_indices.len() == entries.len() {
         return Err(Error::other(format!(
@@ -71,8 +71,9 @@ pub(super) fn build_patch(
     }
 
     // Remove the last entry first, so that the other indices stay valid.
-    for index in operator_indices.iter().rev().map(ToString::to_string) {
-        steps.push(test_step(&["managedFields", &index, "manager"], json!(live.operator_manager)));
+    for (index, manager) in operator_indices.iter().rev() {
+        let index = index.to_string();
+        steps.push(test_step(&["managedFields", &index, "manager"], json!(manager)));
         steps.push(remove_step(&["managedFields", &index]));
     }
     for key in annotation_keys(live, prefix) {
@@ -118,13 +119,18 @@ fn remove_step(tokens: &[&str]) -> PatchOperation {
     PatchOperation::Remove(RemoveOperation { path: metadata_path(tokens) })
 }
 
-/// Returns the positions of a manager's entries in `managedFields`, without those of subresources.
-fn indices_of_manager(entries: &[ManagedFieldsEntry], manager: &str) -> Vec<usize> {
+/// Returns the positions and managers of the operator's entries in `managedFields`, without those
+/// of subresources. The chart's admission policy lets the operator change a workload that has one.
+fn indices_of_operator<'e>(
+    entries: &'e [ManagedFieldsEntry],
+    image_manager: &str,
+) -> Vec<(usize, &'e str)> {
     let mut indices = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
+        let manager = entry.manager.as_deref().unwrap_or_default();
         let subresource = entry.subresource.as_deref().unwrap_or_default();
-        if entry.manager.as_deref() == Some(manager) && subresource.is_empty() {
-            indices.push(index);
+        if [image_manager, SELECTOR_FIELD_MANAGER].contains(&manager) && subresource.is_empty() {
+            indices.push((index, manager));
         }
     }
     indices
@@ -164,9 +170,14 @@ mod tests {
     }
 
     #[test]
-    fn patch_removes_only_the_operators_entry_and_known_annotations() {
+    fn patch_removes_only_the_operators_entries_and_known_annotations() {
         let expected = json!([
             { "op": "test", "path": "/metadata/resourceVersion", "value": "7" },
+            {
+                "op": "test", "path": "/metadata/managedFields/3/manager",
+                "value": "belay-operator-selector",
+            },
+            { "op": "remove", "path": "/metadata/managedFields/3" },
             {
                 "op": "test", "path": "/metadata/managedFields/1/manager",
                 "value": "belay-operator",
@@ -175,7 +186,8 @@ mod tests {
             { "op": "remove", "path": "/metadata/annotations/belay.dev~1repo" },
             { "op": "remove", "path": "/metadata/annotations/belay.dev~1release" },
         ]);
-        assert_eq!(steps(&["helm", "belay-operator", "kubectl"]).unwrap(), expected);
+        let managers = ["helm", "belay-operator", "kubectl", "belay-operator-selector"];
+        assert_eq!(steps(&managers).unwrap(), expected);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Summarizes what each field manager of an object owns, one line per manager.
 
-use belay_api::names::{IMAGE_FIELD_MANAGER, PLUGIN_FIELD_MANAGER};
+use belay_api::names::{IMAGE_FIELD_MANAGER, PLUGIN_FIELD_MANAGER, SELECTOR_FIELD_MANAGER};
 use belay_engine::annotations::is_gitops;
 use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Literal, Operation};
 use serde_json::{Value, json};
@@ -193,7 +193,7 @@ pub(crate) fn guess_tool(entry: &Entry<'_>) -> &'static str {
         // Helm's own writes have a time.
         ("helm", _) if entry.time().is_none() => "an image that belay has lent to Helm",
         ("helm", _) => "Helm (client-side)",
-        (IMAGE_FIELD_MANAGER, _) => "Belay's operator",
+        (IMAGE_FIELD_MANAGER | SELECTOR_FIELD_MANAGER, _) => "Belay's operator",
         ("belay", _) => "Belay's post-renderer",
         (PLUGIN_FIELD_MANAGER, _) => "kubectl release",
         ("kube-controller-manager", "scale") => "autoscaler (HPA)",
