@@ -33,7 +33,7 @@ because a webhook may have sent an image to a mirror.
 
 {{/*
 CEL: the `.list` has the `.image`. A listed image without a digest matches any digest, because a webhook may have added one.
-The operator's `UpgradeMark` has the same rule.
+The operator has the same rule, in `is_listed_as`.
 */}}
 {{- define "belay.isListed" -}}
 [string({{ .image }}).find('[^/]*$')].exists(name, name in {{ .list }} || name.find('^[^@]*') in {{ .list }})

@@ -55,7 +55,8 @@ spec:
       .map(name, name.matches('^[a-z0-9][-.a-z0-9]{0,62}$') ? name : 'NAME')
   - name: pipe
     expression: >-
-      'pass the manifests through belay, as in `belay -n ' + request.namespace + ' < FILE | kubectl apply -n ' + request.namespace + ' -f -`.'
+      'pass the manifests through belay, as in `belay --kube-context CONTEXT -n ' + request.namespace
+      + ' < FILE | kubectl apply --context CONTEXT -n ' + request.namespace + ' -f -`.'
   # The same refusal meets a run with belay if an update has landed since belay read the workload.
   - name: ifUsed
     expression: >-

@@ -219,8 +219,8 @@ fn permission_hint(message: &str) -> Option<&'static str> {
 
     Some(match (verb, resource) {
         ("create", "rollbacks") => {
-            "the role edit may roll back once an administrator sets Belay's value \
-             rbac.editCanRollback"
+            "you need a RoleBinding to the role edit; if you have one, an administrator must set \
+             Belay's value rbac.editCanRollback"
         }
         ("patch", "namespaces") => {
             "the role edit may freeze a namespace once an administrator sets Belay's value \

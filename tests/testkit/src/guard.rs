@@ -35,7 +35,7 @@ pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result
     let kubectl = |words: &str| anyhow::Ok(tool(Binary::Kubectl)?.args(words.split(' ')));
     // The API server first compiles the policies that other tests have installed meanwhile.
     wait::until(&format!("helmGuard={mode} to take effect"), wait::SOON * 3, || async {
-        kubectl("apply --filename=-")?.input(probe.to_string()).ok().await?;
+        kubectl("apply --field-manager=probe --filename=-")?.input(probe.to_string()).ok().await?;
         let change = kubectl("set image deployment/probe app=probe:2 --field-manager=helm")?;
         let change = change.run().await?;
         let message = if mode == "keep" { KEPT } else { MESSAGE };

@@ -1,6 +1,8 @@
 repository: registry.example/web
 tag: 1.0.0
 range: ^1
+# With an approval, Belay pins each image to its digest.
+approval: minor
 motd: first
 # The phase of a hook that the API server refuses.
 fails: ""

@@ -88,7 +88,11 @@ impl Session {
 
     fn add_to_file(&self, name: &str, text: &str) -> Result<()> {
         let file = self.work.join(name);
-        let present = fs::read_to_string(&file).with_context(|| format!("read {name}"))?;
+        let present = if file.exists() {
+            fs::read_to_string(&file).with_context(|| format!("read {name}"))?
+        } else {
+            "{}".to_owned()
+        };
 
         let mut values = serde_yaml::from_str(&present)?;
         merge(&mut values, serde_yaml::from_str(text)?);

@@ -11,7 +11,7 @@ use rstest::rstest;
 use crate::story::{Story, Way};
 
 impl Story {
-    async fn fails_atomically(&self, flags: &str, tag: &str) -> Result<()> {
+    pub(crate) async fn fails_atomically(&self, flags: &str, tag: &str) -> Result<()> {
         let ended =
             self.helm(&format!("upgrade web CHART BELAY --atomic --set=motd=new {flags}")).await?;
         ensure!(ended.stderr.contains("has been rolled back"), "{ended:?}");

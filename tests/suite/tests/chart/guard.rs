@@ -17,12 +17,15 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::bed::{self, parse, render};
+use crate::bed::{self, parse};
+
+/// In place of a mode: `deny`, on a cluster that has mutating policies.
+pub(crate) const DENY_AND_MUTATE: &str = "deny, with mutating policies";
 
 /// A namespace with the chart installed in it. The chart's own operator does not run.
 pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     static MUTATING: OnceCell<&World> = OnceCell::const_new();
-    let world = if mode == "keep" {
+    let world = if mode == "keep" || mode == DENY_AND_MUTATE {
         let options = Options { mutating_policies: true, ..Options::default() };
         *MUTATING.get_or_try_init(|| World::start(options)).await?
     } else {
@@ -32,6 +35,7 @@ pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     let install = world.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
     let values = "--set=scope=namespace,crds.install=false,kinds={Deployment,StatefulSet,CronJob}";
     install.args(["--namespace", &bed.namespace, values]).ok().await?;
+    let mode = if mode == DENY_AND_MUTATE { "deny" } else { mode };
     switch_to(world.cluster, &bed.namespace, mode).await?;
     Ok(bed)
 }
@@ -45,7 +49,7 @@ async fn helm(bed: &Bed, major: Major, words: &str) -> Result<Finished> {
     let registry = bed.image("").replace("/web:", "");
     let chart = format!("{} --set=image.registry={registry}", suite("charts/demo").display());
     let helm = helms::helm(bed.world.cluster, major, state.path()).await?;
-    let helm = helm.env("BELAY_TIMEOUT", BELAY_TIMEOUT);
+    let helm = helm.env("BELAY_TIMEOUT", BELAY_TIMEOUT).env("HELM_MAX_HISTORY", "0");
     let helm = helm.args(words.replace("CHART", &chart).split_whitespace());
     Ok(helm.args(["--namespace", &bed.namespace]).run().await?)
 }
@@ -103,17 +107,20 @@ async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
         ensure!(said.contains("STATUS: deployed"), "{attempt}: {said}");
         let live = kubectl(&bed, &["get", "deploy/web", "-o=jsonpath={..image} {..env..value}"]);
         assert_eq!(live.await?, format!("{running} m{number}"), "{attempt}");
+
+        // The failed revision has 1.0.0, so the next attempt would count as undoing the repair.
+        helm(&bed, major, &repair).await?.ok()?;
     }
     roll(&bed, "v1.2.0").await?;
     assert_eq!(target(&bed, "web").await?.blocked, []);
 
-    // Here the previous revision has an older image, so the automatic rollback is refused too.
+    // Here the previous revision has an older image, so the automatic rollback is refused too,
+    // unless the upgrade has the post-renderer.
     let atomic = if major == Major::Three { "--atomic" } else { "--rollback-on-failure" };
     let forecast = format!(
         "upgrade web CHART {atomic} --dry-run=server --post-renderer belay --post-renderer-args=--strict"
     );
-    let forecast = helm(&bed, major, &forecast).await?;
-    ensure!(forecast.stderr.contains("helmGuard=keep") || major == Major::Four, "{forecast:?}");
+    helm(&bed, major, &forecast).await?.ok()?;
     ensure!(!helm(&bed, major, &format!("upgrade web CHART {atomic}")).await?.status.success());
     helm(&bed, major, "upgrade web CHART --post-renderer belay").await?.ok()?;
     assert_eq!(bed.live("web").await?, bed.image("1.2.0"));
@@ -131,7 +138,8 @@ async fn doctor_says_whether_a_workload_is_guarded() -> Result<()> {
     let bed = guarded("off").await?;
     let _operator = bed.operator()?;
     install_and_update(&bed, Major::Three).await?;
-    for (mode, level) in [("off", "warning"), ("warn", "warning"), ("deny", "ok")] {
+    // In each of these modes, the release still needs the post-renderer.
+    for mode in ["off", "warn", "deny"] {
         switch_to(bed.world.cluster, &bed.namespace, mode).await?;
         for subject in ["web", "--release=web"] {
             let mut doctor = tokio::process::Command::new(beside_test("kubectl-release")?);
@@ -141,17 +149,17 @@ async fn doctor_says_whether_a_workload_is_guarded() -> Result<()> {
             let about_guard = findings.iter().filter(|finding| finding["guard"].is_string());
             let found: Vec<_> =
                 about_guard.map(|finding| [&finding["guard"], &finding["level"]]).collect();
-            assert_eq!(found, [[mode, level]], "{findings:#?}");
+            assert_eq!(found, [[mode, "warning"]], "{findings:#?}");
             let asks_for_the_flag =
                 |finding: &Value| finding["fix"].to_string().contains("post-renderer");
-            assert_eq!(findings.iter().any(asks_for_the_flag), mode != "deny", "{findings:#?}");
+            assert!(findings.iter().any(asks_for_the_flag), "{findings:#?}");
         }
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<()> {
+async fn only_a_manifests_change_of_an_image_that_belay_keeps_is_refused() -> Result<()> {
     const DIGEST: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
     let bed = guarded("deny").await?;
     let elsewhere = bed.world.cluster.namespace("unguarded").await?;
@@ -183,6 +191,7 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
         (&by_image, "helm", "helm", "proxy=envoy:1", false),
         (&accepted, "helm", "helm", "app=host:5000/web:1", false),
         (&accepted, "helm", "helm", "app=host:5000/web:0", true),
+        (&accepted, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", true),
         (&updated, "helm", "helm", "setup=host:5000/web:1", false),
         (&updated, "helm", "helm", "proxy=docker.io/library/envoy:2", false),
         (&updated, "helm", "helm", "app=host:5000/web2:1", false),
@@ -191,7 +200,7 @@ async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<(
         (&updated, "helm", "helm", &other_namespace, false),
         (&updated, "helm", "helm-controller", "app=host:5000/web:1", false),
         (&updated, "helm", "kubectl-set", "app=host:5000/web:1", false),
-        (&updated, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", false),
+        (&updated, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", true),
         (&updated, "helm", OPERATOR, "app=host:5000/web:1", false),
     ];
     for (number, (annotations, creator, writer, change, is_refused)) in rows.into_iter().enumerate()
@@ -326,29 +335,40 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
     Ok(())
 }
 
+const NO_POLICIES: &str = "--api-versions=apps/v1/Deployment";
+const MUTATING: &str = "--api-versions=admissionregistration.k8s.io/v1/MutatingAdmissionPolicy";
+
+/// `expected` has the ends of the policies' names, with the action of each that validates.
 #[rstest]
+#[case::default("", Ok("helm-guard:Deny images:Deny pauses:Deny"))]
+#[case::oldest("--kube-version=1.31.0", Ok("helm-guard:Deny images:Deny pauses:Deny"))]
+#[case::mutating(MUTATING, Ok("helm-guard:Deny helm-keep: images:Deny pauses:Deny"))]
+#[case::warn(&format!("{MUTATING} --set=helmGuard=warn"), Ok("helm-guard:Warn images:Deny pauses:Deny"))]
+#[case::off(&format!("{MUTATING} --set=helmGuard=false"), Ok("images:Deny pauses:Deny"))]
+#[case::one_namespace(&format!("{MUTATING} --set=rbac.clusterWide=false,scope=namespace"), Ok(""))]
+#[case::not_served(NO_POLICIES, Ok(""))]
+#[case::deny_not_served(&format!("{NO_POLICIES} --set=helmGuard=deny"), Err("enable that API, or set helmGuard=off"))]
+#[case::keep_not_served("--set=helmGuard=keep", Err("needs MutatingAdmissionPolicy"))]
 #[tokio::test]
-async fn the_guard_warns_by_default_where_policies_exist_and_names_a_missing_api(
+async fn the_default_has_every_policy_that_the_cluster_serves(
+    #[case] options: &str,
+    #[case] expected: Result<&str, &str>,
     #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
 ) -> Result<()> {
-    let guards = |objects: &[Value]| {
-        let names = objects.iter().filter_map(|object| object["metadata"]["name"].as_str());
-        names.filter(|name| name.ends_with(".helm-guard")).count()
-    };
-    let policies = json!({ "install": true });
-    assert_eq!(guards(&render(helm, &json!({ "admissionPolicy": policies })).await?), 2);
-    let refusal = bed::refusal(helm, &json!({ "helmGuard": "keep" })).await?;
-    ensure!(refusal.contains("needs MutatingAdmissionPolicy"), "{refusal}");
-    let switched_off = json!({ "helmGuard": false, "admissionPolicy": policies });
-    for off in [json!({}), switched_off, json!({ "helmGuard": null })] {
-        assert_eq!(guards(&render(helm, &off).await?), 0, "{off}");
+    let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
+    let ended = template.args(options.split_whitespace()).run().await?;
+    if let Err(message) = expected {
+        ensure!(ended.stderr.contains(message), "{ended:?}");
+        return Ok(());
     }
-    let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
-    assert_eq!(guards(&parse(&template.arg("--set=helmGuard=deny").ok().await?)?), 2);
-    // Simulates a cluster without the admission policy API.
-    let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
-    let refused =
-        template.args(["--set=helmGuard=deny", "--api-versions=apps/v1/Deployment"]).run().await?;
-    ensure!(refused.stderr.contains("enable that API, or set helmGuard=off"), "{refused:?}");
+
+    let mut found = Vec::new();
+    for object in parse(&ended.ok()?)? {
+        let Some(policy) = object["spec"]["policyName"].as_str() else { continue };
+        let action = object["spec"]["validationActions"][0].as_str().unwrap_or_default();
+        found.push(format!("{}:{action}", policy.rsplit('.').next().unwrap_or_default()));
+    }
+    found.sort();
+    assert_eq!(Ok(found.join(" ").as_str()), expected);
     Ok(())
 }

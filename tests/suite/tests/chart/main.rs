@@ -6,6 +6,7 @@ mod around;
 mod bed;
 mod company;
 mod crds;
+mod deny;
 mod egress;
 mod failover;
 mod guard;

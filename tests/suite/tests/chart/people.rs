@@ -3,7 +3,12 @@
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, operator::chart, wait};
+use belay_testkit::{
+    Cluster,
+    cluster::{Options, PrivateCluster},
+    operator::chart,
+    wait,
+};
 use k8s_openapi::api::{
     authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec},
     rbac::v1::RoleBinding,
@@ -95,7 +100,9 @@ fn user(namespace: &str, role: &str) -> String {
 
 #[tokio::test]
 async fn viewers_can_read_and_editors_can_roll_back_where_that_is_granted() -> Result<()> {
-    let cluster = bed::cluster().await?;
+    // On the shared cluster, the installations of other tests extend the same roles.
+    let private = PrivateCluster::start(Options::default()).await?;
+    let cluster = private.cluster;
     let people = People::new(cluster).await?;
     let helm = |verb: &'static str, values: &'static str| {
         let tool = cluster.tool(Binary::Helm4)?.args([verb, RELEASE]).arg(chart());
@@ -111,11 +118,28 @@ async fn viewers_can_read_and_editors_can_roll_back_where_that_is_granted() -> R
             ensure!(found == expected, "{role} {verb} {resource}: {found}");
         }
     }
-    helm("upgrade", "rbac.editCanRollback=true")?.ok().await?;
+    helm("upgrade", "rbac.editCanRollback=null")?.ok().await?;
     people.will("edit", "create", "rollbacks").await?;
     people.will("edit", "create", "automatedrollbackpolicies").await?;
     ensure!(!people.may("view", "create", "rollbacks").await?);
     ensure!(!people.may("edit", "delete", "rollbacks").await?);
+    Ok(())
+}
+
+#[rstest::rstest]
+#[case::default(json!({}), true)]
+#[case::through_github(json!({ "allowDeployments": ["shop=acme/web"] }), false)]
+#[case::through_argo_cd(json!({ "argocd": { "url": "https://argo.example", "tokenSecret": { "name": "argo" } } }), false)]
+#[case::insisted_on(json!({ "allowDeployments": ["shop=acme/web"], "rbac": { "editCanRollback": true } }), true)]
+#[tokio::test]
+async fn editors_may_roll_back_unless_that_can_deploy_more_than_an_image(
+    #[case] values: serde_json::Value,
+    #[case] expected: bool,
+) -> Result<()> {
+    let objects = bed::render(Binary::Helm4, &values).await?;
+    let name = format!("{}:{}:edit", bed::NAMESPACE, bed::OPERATOR);
+    let mut roles = objects.iter().filter(|object| object["metadata"]["name"] == name);
+    assert_eq!(roles.any(|role| role["rules"].to_string().contains(r#""rollbacks""#)), expected);
     Ok(())
 }
 

@@ -32,6 +32,8 @@ pub(crate) struct Story {
     pub(crate) bed: Bed,
     chart: &'static str,
     way: Way,
+    /// Further values for every run of Helm, each after a comma.
+    pub(crate) values: &'static str,
     pub(crate) keeps: bool,
     is_in_a_container: bool,
     /// OpenTofu's configuration and state.
@@ -50,7 +52,7 @@ impl Story {
 
     /// Installs the chart `accidents` with OpenTofu's provider, which embeds Helm 3.
     pub(crate) async fn start_with_opentofu() -> Result<Self> {
-        let story = Self::prepare("accidents", Way::Helm3, "warn").await?;
+        let story = Self::prepare("accidents", Way::Helm3, "deny").await?;
         let tofu = story.bed.world.cluster.components().binary(Binary::Tofu)?;
         let init = format!("init -plugin-dir={}", tofu.with_file_name("../plugins").display());
         story.tofu(&init, "{}").await?.ok()?;
@@ -64,6 +66,7 @@ impl Story {
             bed: guarded(guard).await?,
             chart,
             way,
+            values: "",
             keeps: guard == "keep",
             is_in_a_container: false,
             folder: TempDir::new()?,
@@ -129,9 +132,10 @@ impl Story {
     pub(crate) async fn helm(&self, words: &str) -> Result<Finished> {
         let repository = self.bed.image("");
         let chart = format!(
-            "{} --disable-openapi-validation --set=repository={}",
+            "{} --disable-openapi-validation --set=repository={}{}",
             suite(&format!("charts/{}", self.chart)).display(),
-            repository.trim_end_matches(':')
+            repository.trim_end_matches(':'),
+            self.values,
         );
         let (major, method) = match self.way {
             Way::Helm3 => (Major::Three, None),

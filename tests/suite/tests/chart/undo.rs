@@ -28,7 +28,7 @@ impl Story {
         self.kubectl("rollout status deploy/web --timeout=2m").await.map(drop)
     }
 
-    async fn blocks(&self, tag: &str) -> Result<()> {
+    pub(crate) async fn blocks(&self, tag: &str) -> Result<()> {
         let look = || async {
             let blocked = target(&self.bed, "web").await?.blocked;
             ensure!(blocked.iter().any(|block| block.from == tag), "{blocked:?}");
@@ -38,12 +38,10 @@ impl Story {
     }
 
     /// `helm upgrade && smoke-test || helm rollback`, to a revision that has the chart's image.
-    async fn a_script_rolls_back(&self, tag: &str) -> Result<()> {
+    pub(crate) async fn a_script_rolls_back(&self, tag: &str) -> Result<()> {
         self.says("upgrade web CHART BELAY --set=motd=new").await?;
-        let said = self.says("rollback web").await?;
+        self.says("rollback web").await?;
 
-        let command = format!("`kubectl release rollback web -n {}`", self.bed.namespace);
-        ensure!(said.contains(&command), "{said}");
         self.rests_on(tag).await?;
         self.has_motd("first").await
     }
@@ -75,7 +73,7 @@ impl Story {
     }
 
     /// The previous revision must have an image, or server-side apply cannot roll back to it.
-    async fn undoes_an_accepted_image(&self, accepted: &str, tag: &str) -> Result<()> {
+    pub(crate) async fn undoes_an_accepted_image(&self, accepted: &str, tag: &str) -> Result<()> {
         self.says(&format!("upgrade web CHART BELAY {ACCEPT} --set=tag={accepted}")).await?;
         self.runs(accepted).await?;
 
@@ -108,7 +106,7 @@ async fn every_undo_leaves_the_version(mut story: Story) -> Result<()> {
 #[case::exhaustive_server_side(Way::ServerSide)]
 #[tokio::test(flavor = "multi_thread")]
 async fn undoing_an_upgrade_leaves_the_version_that_ran(#[case] way: Way) -> Result<()> {
-    every_undo_leaves_the_version(Story::start("accidents", way, "warn").await?).await
+    every_undo_leaves_the_version(Story::start("accidents", way, "deny").await?).await
 }
 
 #[rstest]
@@ -116,7 +114,7 @@ async fn undoing_an_upgrade_leaves_the_version_that_ran(#[case] way: Way) -> Res
 async fn exhaustive_undoing_an_upgrade_in_a_container_leaves_the_version_that_ran(
     #[values(Way::Helm3, Way::ClientSide, Way::ServerSide)] way: Way,
 ) -> Result<()> {
-    let story = Story::start("accidents", way, "warn").await?;
+    let story = Story::start("accidents", way, "deny").await?;
     every_undo_leaves_the_version(story.in_a_container()).await
 }
 
@@ -126,7 +124,7 @@ async fn exhaustive_undoing_an_upgrade_in_a_container_leaves_the_version_that_ra
 #[case::exhaustive_preserved(",hook=true")]
 #[tokio::test(flavor = "multi_thread")]
 async fn helm_4_undoes_an_upgrade_without_a_flag(#[case] hook: &str) -> Result<()> {
-    let story = Story::start("accidents", Way::Unforced, "warn").await?;
+    let story = Story::start("accidents", Way::Unforced, "deny").await?;
     let upgrade = format!("upgrade web CHART BELAY {STRICT} --set=motd=new{hook}");
 
     for tag in ["1.0.1", "1.0.2"] {
@@ -215,7 +213,9 @@ async fn a_rollback_on_purpose_stays(#[case] steps: &[&str], #[case] rollback: &
         }
     }
 
-    story.says(rollback).await?;
+    let said = story.says(rollback).await?;
+    let command = format!("`kubectl release rollback web -n {}`", story.bed.namespace);
+    ensure!(said.contains(&command), "{said}");
     story.blocks("1.0.1").await?;
     story.runs("1.0.0").await
 }
@@ -241,20 +241,6 @@ async fn needs_pod_the_guard_closes_after_an_accepted_image(#[case] way: Way) ->
     let again = story.helm("rollback web 4").await?;
     ensure!(again.stderr.contains("Helm must not change it"), "{again:?}");
     story.rests_on("1.3.1").await
-}
-
-/// A lent image avoids the conflict, but the guard still refuses the older image.
-#[tokio::test(flavor = "multi_thread")]
-async fn exhaustive_a_loan_does_not_hide_that_the_guard_refuses_the_rollback() -> Result<()> {
-    let story = Story::start("accidents", Way::Unforced, "deny").await?;
-    story.update("1.0.1").await?;
-
-    let said = story.says("upgrade web CHART BELAY --rollback-on-failure").await?;
-    ensure!(said.contains("such as helmGuard=deny"), "{said}");
-
-    let forgotten = story.helm("upgrade web CHART --force-conflicts").await?;
-    ensure!(forgotten.stderr.contains("helm-guard"), "{forgotten:?}");
-    story.update("1.0.2").await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -237,7 +237,13 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
         problems.push(format!("{path}: anything is allowed beside what is known"));
     }
     let required = schema["required"].as_array();
-    let optional = ["/global", "/enabled", "/admissionPolicy/install", "/registry/readPullSecrets"];
+    let optional = [
+        "/global",
+        "/enabled",
+        "/admissionPolicy/install",
+        "/rbac/editCanRollback",
+        "/registry/readPullSecrets",
+    ];
     let known = defaults.as_object();
     for key in known.into_iter().flat_map(|map| map.keys()) {
         if !properties.contains_key(key) {

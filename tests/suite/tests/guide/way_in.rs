@@ -25,9 +25,10 @@ $ helm package "$CHART" --destination target/dist && CHART=$(echo "$PWD"/target/
 ```
 "#;
 
-const STAYS_IN_ITS_LIST: &str = "```console
-$ ! kubectl auth can-i patch deployments -n kube-system --as system:serviceaccount:belay-system:belay-operator
-no
+const CHANGES_ONLY_WHAT_HAS_ASKED: &str = "```console
+$ operator=system:serviceaccount:belay-system:belay-operator
+$ ! kubectl annotate deployment belay-operator -n belay-system belay.dev/repo=a/b --dry-run=server --as $operator
+… the operator may change only workloads that have an annotation belay.dev/*
 ```
 ";
 
@@ -57,7 +58,7 @@ async fn needs_keda_the_pages_lead_to_an_application_of_ones_own(
     // The installation and the token may be repeated.
     let steps = [installation, installation, &tutorial, token, token, &uninstall, &story];
     let mut parts = vec![BUILD];
-    parts.extend(steps.into_iter().flat_map(|step| [step, STAYS_IN_ITS_LIST]));
+    parts.extend(steps.into_iter().flat_map(|step| [step, CHANGES_ONLY_WHAT_HAS_ASKED]));
 
     let private = PrivateCluster::start(Options::default()).await?;
     let _keda = Keda::start(private.cluster).await?;
@@ -73,7 +74,6 @@ fn all_pages_install_and_upgrade_belay_in_the_readmes_way() -> Result<()> {
     let of_guide = Page::read(between(&guide, "### Install the chart", "### Add")?, Major::Four)?;
 
     let commands: Vec<_> = installation.iter().filter_map(Step::command).collect();
-    assert_eq!(of_guide.steps.first(), installation.first());
     assert_eq!(of_guide.steps.iter().filter_map(Step::command).collect::<Vec<_>>(), commands);
 
     let helm = commands.last().context("the README has no command")?;
@@ -81,7 +81,8 @@ fn all_pages_install_and_upgrade_belay_in_the_readmes_way() -> Result<()> {
         let path = entry?.path();
         for line in fs::read_to_string(&path)?.lines() {
             let is_about_belay = line.contains("helm ") && line.contains("$CHART");
-            ensure!(!is_about_belay || line.ends_with(helm), "{}: {line}", path.display());
+            let is_the_same = line.replace(" -f belay.yaml", "").ends_with(helm);
+            ensure!(!is_about_belay || is_the_same, "{}: {line}", path.display());
         }
     }
     Ok(())

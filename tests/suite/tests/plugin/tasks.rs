@@ -73,7 +73,9 @@ async fn from_help(bed: &Bed, shell: &Shell, words: &str) -> Result<Ran> {
 async fn go_back_freeze_and_see_what_waits() -> Result<()> {
     let bed = Bed::apart("night").await?;
     let registry = format!("http://{}", bed.world.registry.host());
-    let operator = install(&bed, json!({ "allowHosts": [registry] })).await?;
+    let operator =
+        install(&bed, json!({ "allowHosts": [registry], "rbac": { "editCanRollback": false } }))
+            .await?;
     let on_call = editor(&bed, "clusterrolebinding").await?;
     bed.release("v1.0.0").await?;
     for name in ["web", "pay"] {
@@ -85,7 +87,7 @@ async fn go_back_freeze_and_see_what_waits() -> Result<()> {
         bed.wait_for_healthy(name, "v1.1.0").await?;
     }
 
-    // Both rights are opt-in, and each refusal names its value.
+    // Both rights are off, and each refusal names its value.
     for (words, value) in
         [("rollback web --yes", "rbac.editCanRollback"), ("hold --all -A", "rbac.editCanFreeze")]
     {

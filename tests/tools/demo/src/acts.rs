@@ -304,7 +304,7 @@ async fn guarded(stage: &Stage) -> Result<String> {
     const UPGRADE: &str = "--set minReplicas=5 --set motd=guarded";
     let web = stage.web();
     tell::say(
-        "Somebody will forget --post-renderer one day. The cluster can refuse such an upgrade.",
+        "Somebody will forget --post-renderer one day. By default, the cluster refuses that.",
     );
     tell::command(&format!(
         "helm upgrade belay charts/belay --namespace {HOME} --reuse-values --set helmGuard=deny"

@@ -104,6 +104,8 @@ impl Stage {
             "github": { "url": github.base_url(), "tokenSecret": { "name": "github" } },
             // By default, a revert by Helm within an hour of a success counts as a manual rollback.
             "revertWindow": "0s",
+            // The first acts show what Helm does without the guard, and a later one turns it on.
+            "helmGuard": "warn",
             "pollInterval": "1s",
             "failureLogs": { "enabled": true },
             // Two other acts fill the time until the repair, and `why` must run before it.

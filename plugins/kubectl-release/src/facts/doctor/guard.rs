@@ -1,7 +1,7 @@
 //! Works out whether the chart's `helmGuard` protects an image from Helm.
 //!
 //! Without the post-renderer, `helm upgrade` resets an image that Belay has updated. If an
-//! admission policy prevents that, `doctor` must not warn of a reset that cannot happen.
+//! admission policy prevents that, `doctor` must not predict a reset that cannot happen.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -15,7 +15,7 @@ use crate::facts::{
 /// What the admission policy does when Helm changes an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Guard {
-    /// It rejects the change.
+    /// It rejects the change, unless that undoes an upgrade with `belay`.
     Deny,
     /// It keeps the image, and lets the rest through.
     Keep,
@@ -35,6 +35,12 @@ impl Guard {
         matches!(self, Self::Deny | Self::Keep)
     }
 
+    /// Whether an upgrade without the post-renderer keeps the image and succeeds. Under `Deny` it
+    /// stops halfway, so a team that has no post-renderer yet must still hear of it.
+    pub const fn lets_plain_helm_succeed(&self) -> bool {
+        matches!(self, Self::Keep)
+    }
+
     /// The value in JSON and YAML output.
     pub const fn as_str(&self) -> &'static str {
         match self {
@@ -50,7 +56,10 @@ impl Guard {
     /// The description for users.
     pub const fn describe(&self) -> &'static str {
         match self {
-            Self::Deny => "guarded: the cluster refuses a `helm upgrade` that would change it",
+            Self::Deny => {
+                "guarded: the cluster refuses a `helm upgrade` or `kubectl apply` that would \
+                 change it, unless that undoes an upgrade with the post-renderer"
+            }
             Self::Keep => "guarded: the cluster keeps it whenever Helm writes",
             Self::Warn => "not guarded: helmGuard only warns",
             Self::Off => "not guarded",

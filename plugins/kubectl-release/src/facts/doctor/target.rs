@@ -319,13 +319,13 @@ fn check_helm_upgrade(
     let is_safe = uses_belay || forecast.is_kept_by_plain_helm();
     let level = if belay_fails {
         Level::Error
-    } else if guard.protects() || (belay_keeps_it && is_safe) {
+    } else if guard.lets_plain_helm_succeed() || (belay_keeps_it && is_safe) {
         Level::Ok
     } else {
         Level::Warning
     };
 
-    if level == Level::Ok && uses_belay && !guard.protects() {
+    if level == Level::Ok && uses_belay && !guard.lets_plain_helm_succeed() {
         message = format!(
             "{}.image: the last upgrade used the post-renderer, which keeps it",
             container.name

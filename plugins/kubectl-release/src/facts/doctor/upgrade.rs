@@ -426,7 +426,7 @@ impl<'a> Upgrade<'a> {
 
 impl Guards {
     /// Adds what the admission policy `helmGuard` does to a Helm release's findings about the
-    /// followed images of `workload`. If it protects an image, that finding is no longer a problem.
+    /// followed images of `workload`. If it keeps an image, that finding is no longer a problem.
     pub fn add_to_findings(
         &self,
         findings: &mut [Finding],
@@ -447,6 +447,8 @@ impl Guards {
                 let guard = self.guard_for(&namespace, &live, container, prefix);
                 if guard.protects() {
                     finding.message = format!("{} {} {path}", live.kind, live.name);
+                }
+                if guard.lets_plain_helm_succeed() {
                     finding.level = Level::Ok;
                     finding.fix = None;
                 }

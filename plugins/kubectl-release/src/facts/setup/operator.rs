@@ -12,9 +12,9 @@ use crate::facts::snapshot::slim::Deployment;
 
 /// Says how the manual installs Belay.
 pub fn how_to_install(flags: &ClusterFlags) -> String {
-    let options = "-n belay-system --create-namespace -f belay.yaml --wait";
+    let options = "-n belay-system --create-namespace --wait";
     let command = flags.helm(format!("upgrade --install belay {CHART} {options}"));
-    format!("save Belay's values as belay.yaml, as its README shows, and run: {command}")
+    format!("install Belay as its README shows: {command}")
 }
 
 /// Returns the commands that create these namespaces. An upgrade of the chart fails while one in

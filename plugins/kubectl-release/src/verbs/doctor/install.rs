@@ -259,8 +259,8 @@ async fn check_permissions(cluster: &Cluster, namespace: Option<&str>) -> Findin
     if !denied.is_empty() {
         denied.extend(denied_optional);
         let message = format!("you may not: {} ({scope})", denied.join(", "));
-        let fix = "ask for a RoleBinding to the role edit; to roll back, it also needs Belay's value \
-                   rbac.editCanRollback";
+        let fix = "ask for a RoleBinding to the role edit; if that may not roll back, ask for \
+                   Belay's value rbac.editCanRollback";
         return warning(Check::Permissions, message).with_fix(fix);
     }
     if !denied_optional.is_empty() {

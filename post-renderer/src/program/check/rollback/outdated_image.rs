@@ -19,6 +19,7 @@ use crate::{
 };
 
 /// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
+/// The mode `deny` ignores it, because it lets the rollback of an upgrade with `belay` pass.
 const ROLLBACK_CHECK_MANAGER: &str = "belay-rollback-check";
 
 impl RollbackCheck<'_> {
@@ -137,9 +138,8 @@ impl RollbackCheck<'_> {
     ) {
         match self.try_stored_image(previous, outdated) {
             Some(Ok(false)) => {
-                let harm = "be refused by an admission policy, such as helmGuard=deny, and leave \
-                            the new values live. Install Belay's chart with helmGuard=keep, or \
-                            make this upgrade without --rollback-on-failure (--atomic)";
+                let harm = "be refused by an admission policy, and leave the new values live. Make \
+                            this upgrade without --rollback-on-failure (--atomic)";
                 report.warn([describe_automatic_rollback(previous, outdated, harm)]);
             }
             Some(Err(FetchError::Forbidden(why))) => report.hint([format!(

@@ -14,7 +14,9 @@ spec:
       annotations:
         belay.dev/repo: oci://{{ .Values.repository }}
         belay.dev/range: {{ quote .Values.range }}
-        belay.dev/approval: minor
+        {{- with .Values.approval }}
+        belay.dev/approval: {{ . }}
+        {{- end }}
         belay.dev/bake: 1s
         {{- with .Values.hold }}
         belay.dev/hold: {{ quote . }}

@@ -16,7 +16,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::bed::{OPERATOR, RELEASE, keda_crds, of_kind, parse};
+use crate::bed::{OPERATOR, RELEASE, keda_crds};
 
 const WEB: &str = "web";
 
@@ -434,29 +434,6 @@ async fn the_policies_do_not_affect_other_users() -> Result<()> {
         })
         .await?;
         ensure!(warnings == json!({}), "{name}: {warnings}");
-    }
-    Ok(())
-}
-
-#[rstest]
-#[case::older("1.32", json!({}), 0)]
-#[case::newer("1.33", json!({}), 3)]
-#[case::insisted_on("1.32", json!({ "admissionPolicy": { "install": true } }), 3)]
-#[tokio::test]
-async fn the_policies_are_the_default_from_1_33_on(
-    #[case] version: &str,
-    #[case] values: Value,
-    #[case] count: usize,
-) -> Result<()> {
-    let kind = "ValidatingAdmissionPolicy";
-    let cluster = Cluster::shared().await?;
-    for helm in [Binary::Helm3, Binary::Helm4] {
-        let tool = cluster.tool(helm)?.args(["template", RELEASE]).arg(chart());
-        let tool = tool.args(["--kube-version", version, "--values", "-", "--api-versions"]);
-        let tool = tool.arg(format!("admissionregistration.k8s.io/v1/{kind}"));
-        let objects = parse(&tool.input(values.to_string()).ok().await?)?;
-        let found = of_kind(&objects, kind).count();
-        ensure!(found == count, "{helm:?}: {found} policies");
     }
     Ok(())
 }

@@ -37,8 +37,7 @@ pub(super) fn masked(lines: &[String]) -> Vec<String> {
 
 /// Masks each word and collapses whitespace. Returns `None` for a line that a watch may miss.
 fn mask(line: &str) -> Option<String> {
-    // The chart installs the guard by default only on Kubernetes 1.33 and newer.
-    let line = mask_ports(line).replace("not guarded: helmGuard only warns", "not guarded");
+    let line = mask_ports(line);
     let mut words: Vec<String> = line.split_whitespace().map(mask_word).collect();
     if words.first().is_some_and(|first| first == "TIME")
         && words.get(2).is_some_and(|start| TRANSIENT_STARTS.contains(&start.as_str()))
@@ -198,7 +197,6 @@ mod tests {
         "▸ acme/web publishes v1.2.0+crash-loop.",
         "▸ acme/web publishes v1.2.0+crash-loop."
     )]
-    #[case::guard("not guarded: helmGuard only warns; next", "not guarded; next")]
     #[case::words("  3 pods; 1.1.0 still runs", "3 pods; 1.1.0 still runs")]
     fn only_what_differs_between_runs_is_masked(#[case] line: &str, #[case] expected: &str) {
         assert_eq!(mask(line).as_deref(), Some(expected));

@@ -158,9 +158,14 @@ const PEOPLE: [Purpose; 9] = [
         "automatedrollbackpolicies.belay.dev",
         "create update patch delete",
         false,
-        "create and change policies, only with `rbac.editCanRollback: true`",
+        "create and change policies, where the role may roll back",
     ),
-    ("rollbacks.belay.dev", "create", false, "roll back, only with `rbac.editCanRollback: true`"),
+    (
+        "rollbacks.belay.dev",
+        "create",
+        false,
+        "roll back; with `allowDeployments` or `argocd.url`, only if you set `rbac.editCanRollback`",
+    ),
 ];
 
 /// A column of a table: its heading, and the roles that the chart's tests expect.
@@ -193,7 +198,7 @@ pub(super) fn page() -> Result<String> {
          This page lists the permissions that Belay's chart grants, if you install it as `belay` \
          in the namespace `belay-system`. No role has a wildcard. By default, the operator can \
          patch workloads, but cannot create, replace or delete them. \
-         [Admission policies](../security.md#admission-policies) also limit which fields the operator can patch.\n\n\
+         [Admission policies](../security.md#admission-policies) also limit which workloads and fields the operator can patch.\n\n\
          ClusterRoles are named `belay-system:belay-operator[:SUFFIX]`, and Roles \
          `belay-operator[-SUFFIX]`. The tables show the kind and the suffix.\n\n\
          ## The operator\n\n{}\n\
