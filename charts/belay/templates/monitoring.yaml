@@ -119,13 +119,21 @@ spec:
       annotations:
         summary: Updates of {{ $target }} have stopped
         description: "Run `kubectl release why {{ $arguments }}`."
+    # The other alerts about a target read its status, so they are blind meanwhile.
+    - alert: BelayStatusUnwritten
+      expr: {{ $eachTarget }} (belay_target_status_unwritten)
+      for: 5m
+      labels: {severity: critical}
+      annotations:
+        summary: Belay cannot write the status of {{ $target }}, so a failed update or rollback would go unnoticed
+        description: "The operator's log quotes the API server. Check the quotas, admission policies and roles for ReleaseTargets in that namespace."
     # The timestamp also covers pipelines, and an automatic rollback that had no version to roll back to.
     # The stall keeps the alert firing after those 15 minutes.
     - alert: BelayRollbackFailed
       expr: {{ $eachTarget }} (belay_rollback_last_failure_timestamp_seconds > time() - 900 or belay_target_info{stalled="RollbackFailed"})
       labels: {severity: critical}
       annotations:
-        summary: A rollback of {{ $target }} has failed, so a broken version may still run
+        summary: A rollback of {{ $target }} has failed or is refused, so a broken version may still run
         description: "Run `kubectl release status {{ $arguments }}`."
 {{- end }}
 {{- if .Values.dashboard.install }}

@@ -10,7 +10,7 @@ use belay_engine::replay::DebugFile;
 use crate::{
     admin::{Hint, Hung, Inspect, NotReady},
     key::NamespacedName,
-    metrics::{ForgeSample, Sample},
+    metrics::{ForgeSample, Sample, UnwrittenTarget},
     operator::Operator,
     queue::Heartbeat,
     reconcile::observe::{Observation, Prefetched},
@@ -65,7 +65,7 @@ impl OperatorHandle {
     }
 
     /// Samples the operator's state for the metrics.
-    pub(crate) fn sample(&self) -> Sample {
+    pub fn sample(&self) -> Sample {
         let Some(operator) = self.operator() else { return Sample::default() };
         let now = operator.clock.now();
         let mut sample = Sample {
@@ -76,6 +76,14 @@ impl OperatorHandle {
             forge: ForgeSample::from_poller(&operator.github_poller, now),
             ..Sample::default()
         };
+
+        // A replica that has lost the Lease writes nothing, so it would never forget its failures.
+        if sample.is_leader {
+            let unwritten = operator.memory.unwritten_targets().into_iter();
+            sample.unwritten_targets = unwritten
+                .map(|target| UnwrittenTarget { namespace: target.namespace, name: target.name })
+                .collect();
+        }
 
         // A claim is the annotations with which an operator marks its pause of a ScaledObject.
         for pause in operator.stores.all_claims() {

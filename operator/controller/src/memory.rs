@@ -17,7 +17,9 @@ use belay_engine::{
     driver::AnsweredCall,
     failure_log::LogSubject,
     migration::{MigrationObjects, MigrationQuery, RefusedJob},
-    observed::{DryRun, Fact, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler},
+    observed::{
+        DryRun, Fact, FailedWrite, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler,
+    },
     placement::Placement,
     plan::{Intent, PlannedEvent, StatusMessages},
     selection::ReleaseQuery,
@@ -26,7 +28,7 @@ use tokio::time::Instant;
 
 use crate::{
     conflicts::Conflicts,
-    key::{Key, WorkloadId},
+    key::{Key, TargetId, WorkloadId},
     lookups::Lookups,
     stores::Workload,
 };
@@ -84,6 +86,10 @@ pub(crate) struct KeyState {
     pub(crate) denied_updates: Vec<RefusedApply>,
     /// The last write of a pause, if it was refused.
     pub(crate) refused_pause: Option<PauseRefused>,
+    /// The step that keeps failing, unless one of the fields above is about it.
+    pub(crate) failing_step: Option<Box<FailingStep>>,
+    /// Whether the last write of the ReleaseTarget's status has failed, so that it is out of date.
+    pub(crate) is_status_unwritten: bool,
     /// The open watch of the pods.
     pub(crate) watched_pods: Option<WatchedPods>,
     /// Whether an event has said that the pods are polled because they cannot be watched.
@@ -117,6 +123,22 @@ pub(crate) struct WatchedPods {
     /// Makes the operator's clock ignore jumps of the system's time while the rollout is judged,
     /// because a jump could end a deadline or the bake time early.
     pub(crate) _jump_guard: JumpGuard,
+}
+
+/// A step whose write has failed every time since it was first planned.
+pub(crate) struct FailingStep {
+    pub(crate) id: StepId,
+    /// When the failures began, or when `overdue` was last set.
+    since: Instant,
+    /// The failure that stalls the target, once the step has failed for long enough.
+    pub(crate) overdue: Option<FailedWrite>,
+}
+
+/// Tells a step from others, whatever its precondition.
+#[derive(PartialEq, Eq)]
+pub(crate) struct StepId {
+    pub(crate) label: &'static str,
+    pub(crate) object: String,
 }
 
 /// The wait after a failed write.
@@ -217,6 +239,13 @@ impl Memory {
         }
     }
 
+    /// The targets whose status cannot be written.
+    pub(crate) fn unwritten_targets(&self) -> Vec<TargetId> {
+        let states = self.states();
+        let unwritten = states.iter().filter(|(_, state)| state.is_status_unwritten);
+        unwritten.filter_map(|(key, _)| key.target().cloned()).collect()
+    }
+
     /// Whether this key already watches pods, or fewer than `limit` others do.
     pub(crate) fn may_watch_pods(&self, key: &Key, limit: usize) -> bool {
         let states = self.states();
@@ -291,6 +320,29 @@ impl KeyState {
         delay
     }
 
+    /// Remembers that a step has failed. Returns whether there is a new failure to stall the target
+    /// with. That is so only once in each `timeout`, because the server's words may differ each
+    /// time, and every write of the status causes another attempt.
+    pub(crate) fn record_failed_step(
+        &mut self,
+        id: StepId,
+        failure: FailedWrite,
+        timeout: Duration,
+        now: Instant,
+    ) -> bool {
+        let Some(failing) = self.failing_step.as_mut().filter(|failing| failing.id == id) else {
+            self.failing_step = Some(Box::new(FailingStep { id, since: now, overdue: None }));
+            return false;
+        };
+
+        let is_due = now - failing.since >= timeout;
+        if is_due {
+            failing.since = now;
+            failing.overdue = Some(failure);
+        }
+        is_due
+    }
+
     pub(crate) fn reset_backoff(&mut self) {
         self.backoff = None;
     }
@@ -319,15 +371,9 @@ impl KeyState {
         self.accepted_dry_run = None;
     }
 
-    /// Stores an accepted dry run. An earlier conflict is not forgotten, because the plan forces
-    /// the apply only if it knows of that conflict.
+    /// Stores an accepted dry run, and forgets the refusals that it has disproved.
     pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
-        self.refused_apply.take_if(|refused| {
-            // Only the apply of a Rollback has an attempt. A Rollback sends no dry run, so this one
-            // says nothing about its refusal.
-            let was_update = refused.attempt.is_none();
-            was_update && !matches!(refused.cause, RefusalCause::Conflict { .. })
-        });
+        self.refused_apply.take_if(|refused| refused.is_ended_by_dry_run());
         self.denied_updates.retain(|denied| denied.release != intent.release);
         self.accepted_dry_run = Some(Arc::new(DryRun { intent, at: now }));
     }
@@ -367,5 +413,21 @@ mod tests {
         assert_eq!(waits, [1, 1, 1, 2, 1, 4, 8, 7, 16, 32, 64, 128, 256, 300]);
         state.reset_backoff();
         assert_eq!(state.record_failed_write(start), MIN_RETRY_DELAY);
+    }
+
+    #[test]
+    fn a_step_stalls_after_its_own_minute_and_its_words_change_once_a_minute() {
+        let mut state = KeyState::default();
+        let start = Instant::now();
+        let failures = [("a", 0), ("b", 30), ("b", 89), ("b", 90), ("b", 91), ("b", 150)];
+
+        let shown = failures.map(|(object, second)| {
+            let id = StepId { label: "create-release", object: object.to_owned() };
+            let failure = FailedWrite { error: second.to_string(), is_denied: true };
+            let now = start + Duration::from_secs(second);
+            state.record_failed_step(id, failure, Duration::from_mins(1), now);
+            state.failing_step.as_ref().unwrap().overdue.clone().map(|failure| failure.error)
+        });
+        assert_eq!(shown.map(Option::unwrap_or_default), ["", "", "", "90", "90", "150"]);
     }
 }

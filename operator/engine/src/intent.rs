@@ -60,6 +60,22 @@ pub struct Intent {
     /// The number of the Rollback's attempt. It is `None` if the apply is not for a Rollback.
     #[serde(default)]
     pub attempt: Option<i32>,
+    /// The uid of that Rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback_uid: Option<String>,
+}
+
+impl Intent {
+    /// A dry run stores nothing, so it needs no resourceVersion, which any update of the workload's
+    /// status would outdate.
+    pub(crate) fn into_dry_run(mut self) -> Self {
+        self.precondition.resource_version.clear();
+        self
+    }
+
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.precondition.resource_version.is_empty()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

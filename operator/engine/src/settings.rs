@@ -113,6 +113,21 @@ pub struct Timings {
     /// How long a source may fail before its targets stall.
     #[serde(rename = "source", default = "default_source_timeout")]
     pub source_timeout: Duration,
+    /// The initial delay before a refused update is tried again, which doubles up to 5 minutes. It
+    /// is short because admission often denies an image only until its signature is pushed.
+    #[serde(default = "default_refusal_delay")]
+    pub refusal_delay: Duration,
+    /// How long a write may fail before its target stalls.
+    #[serde(default = "default_write_timeout")]
+    pub write_timeout: Duration,
+}
+
+fn default_refusal_delay() -> Duration {
+    Duration::from_secs(15)
+}
+
+fn default_write_timeout() -> Duration {
+    Duration::from_secs(60)
 }
 
 fn default_source_timeout() -> Duration {
@@ -135,6 +150,8 @@ impl Default for Timings {
             image_recheck_interval: Some(Duration::from_secs(3600)),
             pause_proof_timeout: default_pause_proof(),
             source_timeout: default_source_timeout(),
+            refusal_delay: default_refusal_delay(),
+            write_timeout: default_write_timeout(),
         }
     }
 }

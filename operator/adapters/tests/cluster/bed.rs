@@ -223,6 +223,7 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
         force,
         reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,
+        rollback_uid: None,
     }
 }
 

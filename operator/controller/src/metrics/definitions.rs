@@ -149,6 +149,11 @@ pub(super) const ROLLBACK_FAILURE: Definition = gauge(
     &["namespace", "workload_namespace", "target"],
     "When a target's Rollback last failed or timed out, or an automatic one was rejected",
 );
+pub(super) const STATUS_UNWRITTEN: Definition = gauge(
+    "belay_target_status_unwritten",
+    &["namespace", "workload_namespace", "target"],
+    "1 for each target whose status is out of date, because the operator cannot write it",
+);
 pub(super) const STALLED: Definition =
     gauge("belay_targets_stalled", &["reason"], "Stalled targets, by reason");
 pub(super) const STALLED_BY_NAMESPACE: Definition = gauge(
@@ -193,7 +198,7 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 );
 
 /// All metrics, in the order of the reference.
-pub const ALL: [&Definition; 29] = [
+pub const ALL: [&Definition; 30] = [
     &TARGET,
     &VERDICTS,
     &ROLLBACKS,
@@ -201,6 +206,7 @@ pub const ALL: [&Definition; 29] = [
     &ROLLBACK_DURATION,
     &ROLLBACK_RETRIES,
     &TARGETS,
+    &STATUS_UNWRITTEN,
     &STALLED,
     &STALLED_BY_NAMESPACE,
     &REVERTED,

@@ -34,7 +34,7 @@ use prometheus_client::{
 
 pub use self::{
     definitions::{ALL, Definition, Kind},
-    sample::{ForgeSample, Sample},
+    sample::{ForgeSample, Sample, UnwrittenTarget},
 };
 use self::{
     labels::{Labels, NamespaceLabels, RollbackLabels},
@@ -47,7 +47,7 @@ const RECONCILE_BUCKETS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.
 const COMPLETION_BUCKETS: [f64; 9] = [5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
 /// The buckets end at 30 s, when the operator stops waiting for a pause to take effect.
 const PAUSE_PROOF_BUCKETS: [f64; 8] = [0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
-/// A Rollback has at most three attempts, and thus two retries.
+/// Most Rollbacks have at most three attempts, and thus two retries.
 const RETRY_BUCKETS: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 
 /// All metrics of the operator.

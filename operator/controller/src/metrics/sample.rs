@@ -28,11 +28,19 @@ pub struct Sample {
     pub target_count: u64,
     pub release_targets: Vec<Arc<ReleaseTarget>>,
     pub rollbacks: Vec<Arc<Rollback>>,
+    pub unwritten_targets: Vec<UnwrittenTarget>,
     /// How many ScaledObjects this operator has paused.
     pub pauses: u64,
     /// How many pauses, by any Belay operator, should have ended by now.
     pub pauses_overdue: u64,
     pub forge: ForgeSample,
+}
+
+/// A target whose status the operator cannot write. It may not even have a ReleaseTarget.
+#[derive(Debug, Clone)]
+pub struct UnwrittenTarget {
+    pub namespace: Arc<str>,
+    pub name: Arc<str>,
 }
 
 /// The state of the GitHub poller at one moment.
@@ -70,6 +78,7 @@ impl Collector for SampleCollector {
             target_count,
             release_targets,
             rollbacks,
+            unwritten_targets,
             pauses,
             pauses_overdue,
             forge,
@@ -88,6 +97,10 @@ impl Collector for SampleCollector {
         writer.write_family(&definitions::TARGET, info)?;
         writer.write_stalled(&series)?;
         writer.write_rollback_failures(&rollbacks)?;
+        let unwritten = unwritten_targets.iter().map(|UnwrittenTarget { namespace, name }| {
+            Series { labels: TargetLabels { namespace, target: name }.labels(), value: 1 }
+        });
+        writer.write_family(&definitions::STATUS_UNWRITTEN, unwritten)?;
         writer.write_gauge(&definitions::REVERTED, reverted)?;
         writer.write_gauge(&definitions::PAUSES, pauses)?;
         writer.write_gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
@@ -177,13 +190,9 @@ impl MetricWriter<'_, '_> {
     }
 
     fn write_rollback_failures(&mut self, rollbacks: &[Arc<Rollback>]) -> fmt::Result {
-        let series = last_failures(rollbacks).into_iter().map(|(name, time)| {
-            let TargetLabels { namespace, target } = name;
-            // A scrape may overwrite the label `namespace`, so `workload_namespace` repeats it.
-            let labels =
-                [("namespace", namespace), ("workload_namespace", namespace), ("target", target)];
-            Series { labels, value: unix_seconds(time) }
-        });
+        let series = last_failures(rollbacks)
+            .into_iter()
+            .map(|(name, time)| Series { labels: name.labels(), value: unix_seconds(time) });
         self.write_family(&definitions::ROLLBACK_FAILURE, series)
     }
 }

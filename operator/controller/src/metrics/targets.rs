@@ -93,6 +93,14 @@ pub(super) struct TargetLabels<'a> {
     pub(super) target: &'a str,
 }
 
+impl<'a> TargetLabels<'a> {
+    pub(super) fn labels(&self) -> [(&'static str, &'a str); 3] {
+        // A scrape may overwrite the label `namespace`, so `workload_namespace` repeats it.
+        let Self { namespace, target } = *self;
+        [("namespace", namespace), ("workload_namespace", namespace), ("target", target)]
+    }
+}
+
 /// Returns when a Rollback of each target last failed. The time comes from the stored object, so it
 /// stays the same when the operator or Prometheus restarts.
 pub(super) fn last_failures(rollbacks: &[Arc<Rollback>]) -> BTreeMap<TargetLabels<'_>, Timestamp> {

@@ -90,6 +90,7 @@ fn all_metrics() -> Metrics {
             rollback("user", "DeploymentFailed", 2),
             rollback("user", "Rejected", 4),
         ],
+        unwritten_targets: vec![UnwrittenTarget { namespace: "shop".into(), name: "web".into() }],
         pauses: 2,
         pauses_overdue: 1,
         forge: ForgeSample {

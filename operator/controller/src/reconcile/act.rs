@@ -19,7 +19,8 @@ use super::{
     refusal::refusal_cause,
     retry::{FIXED_RETRY_DELAY, Retry},
     steps::{
-        deleted_uid, ends_rollback_or_pause, object_name, pause_write, step_name, written_name,
+        deleted_uid, ends_rollback_or_pause, object_name, pause_write, step_id, step_name,
+        written_name,
     },
 };
 use crate::{
@@ -123,6 +124,9 @@ impl Operator {
         let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
         self.metrics.record_write(step_label, result);
         tracing::info!(object = object_name(step), "carried out the step");
+        self.memory.with(key, |state| {
+            state.failing_step.take_if(|failing| failing.id == step_id(step));
+        });
         if response != WriteResult::Exists {
             self.memory.with(key, KeyState::record_answered_write);
         }
@@ -155,6 +159,8 @@ impl Operator {
             tracing::warn!(error = error_chain(error), "the API server refused a write");
             return ReconcileOutcome::Refused;
         }
+
+        self.remember_failure(key, step, error);
         self.retry_write(key, step_label, object, error, retry_policy(scope, step))
     }
 

@@ -15,7 +15,7 @@ use belay_api::{
     target::{StalledReason, TargetStatus},
 };
 use belay_engine::{
-    history::{has_ended, last_activation, verdict},
+    history::{has_ended, is_refused, last_activation, verdict},
     notification::{Event, news::NotifiedTarget},
     plan::{PlannedEvent, StatusMessages, Step},
 };
@@ -124,13 +124,16 @@ impl Operator {
         let before = self
             .with_unreported(key, |unreported| unreported.rollbacks.remove(&written.name_any()));
         let Some(before) = before else { return };
-        if has_ended(&before) || !has_ended(written) {
+        let is_newly_refused = is_refused(written) && !is_refused(&before);
+        if has_ended(&before) || !(has_ended(written) || is_newly_refused) {
             return;
         }
 
         let target = &written.spec.to_release_ref.target;
         self.notify(key, target, |notified| notified.event_for_rollback(&before, written));
-        self.count_rollback(key, &before, written);
+        if has_ended(written) {
+            self.count_rollback(key, &before, written);
+        }
     }
 
     fn count_rollback(&self, key: &Key, before: &Rollback, ended: &Rollback) {

@@ -3,7 +3,8 @@
 //! 1. `observe` collects the facts from the stores, the pollers and earlier lookups.
 //! 2. `planning` calls the engine. `schedule` starts the lookups and watches that the plan needs.
 //! 3. `act` carries out the plan's step, which is at most one write.
-//! 4. `report` writes the status if there was no step, and sends the events.
+//! 4. `report` writes the status if there was no step, and sends the events. If a step keeps
+//!    failing, the status that says so takes its turn.
 //!
 //! Only `failure_log` writes in the background, so that its write cannot delay a rollback.
 
@@ -96,6 +97,9 @@ impl Operator {
         self.report_unanswered_status(key, &snapshot);
         self.schedule(key, &snapshot, &prefetched, &plan);
 
+        if self.report_failing_step(key, &snapshot, &plan).await {
+            return ReconcileOutcome::Reported;
+        }
         let step_outcome = match &plan.step {
             Some(step) => self.act(key, &snapshot, &prefetched, step).await,
             None => ReconcileOutcome::Nothing,

@@ -3,6 +3,8 @@
 //! Sending a refused write again would usually have the same result. So the next plan learns the
 //! cause, and can report it or choose another step.
 
+use std::time::Duration;
+
 use belay_adapters::cluster::{
     ErrorClass, RequestError, ScaledObject, TemplatesUnknown, WriteScope,
 };
@@ -10,11 +12,12 @@ use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::{
     migration::RefusedJob,
-    observed::{PauseRefused, RefusalCause},
+    observed::{FailedWrite, PauseRefused, RefusalCause},
     plan::{Intent, RecordKind, Step, refuse_saved_status},
 };
+use tokio::time::Instant;
 
-use super::steps::pause_write;
+use super::steps::{pause_write, step_id};
 use crate::{key::Key, operator::Operator};
 
 impl Operator {
@@ -39,10 +42,7 @@ impl Operator {
                 let cause = TemplatesUnknown { message, is_not_installed: false };
                 self.record_analysis_error(key, cause);
             }
-            (
-                Step::WriteJob(write),
-                RefusalCause::Denied { message } | RefusalCause::Failed { message },
-            ) => {
+            (Step::WriteJob(write), RefusalCause::Denied { message }) => {
                 let job = write.job().to_owned();
                 let refused = Box::new(RefusedJob { job, message, at: self.clock.now() });
                 self.memory.with(key, |state| state.refused_job = Some(refused));
@@ -67,6 +67,28 @@ impl Operator {
 
         self.queue.enqueue(key);
         true
+    }
+
+    /// Remembers a failure that the next plan does not learn of, so that the target stalls if it
+    /// goes on. Pauses and AnalysisRuns have their own ways to report theirs.
+    pub(super) fn remember_failure(&self, key: &Key, step: &Step, error: &RequestError) {
+        if pause_write(step).is_some() || matches!(step, Step::CreateAnalysisRun(_)) {
+            return;
+        }
+        let is_denied = match error.class() {
+            ErrorClass::Denied | ErrorClass::Invalid => true,
+            ErrorClass::Transient | ErrorClass::Throttled { .. } | ErrorClass::Bug => false,
+            ErrorClass::Conflict | ErrorClass::Gone => return,
+        };
+
+        let failure = FailedWrite { error: clip(&error_chain(error), ITEM_MESSAGE), is_denied };
+        let timeout = Duration::from_secs(self.settings.timings.write_timeout.as_secs());
+        let is_due = self.memory.with(key, |state| {
+            state.record_failed_step(step_id(step), failure, timeout, Instant::now())
+        });
+        if is_due {
+            self.queue.enqueue(key);
+        }
     }
 
     /// Returns a refusal if the administrator's rules do not allow one of the intent's images.
@@ -137,11 +159,10 @@ impl Operator {
 pub(super) fn refusal_cause(error: &RequestError) -> Option<RefusalCause> {
     let message = clip(&error_chain(error), ITEM_MESSAGE);
     match error.class() {
-        ErrorClass::Denied | ErrorClass::Invalid | ErrorClass::Bug => {
-            Some(RefusalCause::Denied { message })
-        }
-        // For the steps that `remember_refusal` handles, the plan decides when to try again.
-        ErrorClass::Transient => Some(RefusalCause::Failed { message }),
+        ErrorClass::Denied | ErrorClass::Invalid => Some(RefusalCause::Denied { message }),
+        // For the steps that `remember_refusal` handles, the plan decides when to try again. An
+        // answer that cannot be read has denied nothing, and the write may even be stored.
+        ErrorClass::Transient | ErrorClass::Bug => Some(RefusalCause::Failed { message }),
         ErrorClass::Conflict | ErrorClass::Throttled { .. } | ErrorClass::Gone => None,
     }
 }

@@ -17,8 +17,12 @@ use kube::Resource;
 use tokio::time::Instant;
 
 use super::{
-    act::write_scope, observe::Observation, outcome::ReconcileOutcome, retry::Retry,
-    stalls::stall_events, steps::TARGET_WRITE,
+    act::write_scope,
+    observe::Observation,
+    outcome::ReconcileOutcome,
+    retry::Retry,
+    stalls::stall_events,
+    steps::{TARGET_WRITE, step_id},
 };
 use crate::{
     key::{Key, NamespacedName},
@@ -32,6 +36,46 @@ use crate::{
 const MAX_STATUS_DELAY: Duration = Duration::from_secs(10);
 
 impl Operator {
+    /// Stalls the target if the plan's step has been failing for too long. Returns whether the step
+    /// must wait for the next reconcile. It does not wait for a status that cannot be written.
+    pub(super) async fn report_failing_step(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot,
+        plan: &Plan,
+    ) -> bool {
+        let Some(step) = &plan.step else {
+            // A plan without a status only waits for a lookup, and the step may follow again.
+            if plan.status.is_some() {
+                self.memory.if_present(key, |state| state.failing_step = None);
+            }
+            return false;
+        };
+
+        let failure = self.memory.if_present(key, |state| {
+            let failing = state.failing_step.as_ref()?;
+            failing.overdue.clone().filter(|_| failing.id == step_id(step))
+        });
+        let Some(failure) = failure.flatten() else { return false };
+        let stored = snapshot.stored_status();
+        let stalled = plan.stalled_by(&failure, stored, self.clock.now());
+        let Some(Plan { status: Some(status), events, messages, .. }) = stalled else {
+            return false;
+        };
+        if stored == Some(&*status) {
+            self.memory.with(key, |state| state.is_status_unwritten = false);
+            return false;
+        }
+
+        let outcome = self.write_status(key, snapshot, &status, events, messages).await;
+        let must_wait =
+            outcome == ReconcileOutcome::Reported || self.remaining_retry_after(key).is_some();
+        if must_wait {
+            self.queue.enqueue(key);
+        }
+        must_wait
+    }
+
     /// Reports the result of a reconcile. Only a plan without a step writes the status.
     pub(super) async fn report(
         &self,
@@ -148,6 +192,7 @@ impl Operator {
             // next reconcile does not take them for new ones.
             self.memory.with(key, |state| {
                 state.reset_backoff();
+                state.is_status_unwritten = false;
                 state.last_events = events;
             });
             return ReconcileOutcome::Nothing;
@@ -185,6 +230,7 @@ impl Operator {
                 let was_altered = written.status.as_ref() != Some(status);
                 self.memory.with(key, |state| {
                     state.record_answered_write();
+                    state.is_status_unwritten = false;
                     // This write's precondition shows that no earlier one was stored.
                     state.unanswered_status = None;
                     state.altered_status =
@@ -203,6 +249,9 @@ impl Operator {
                 );
                 if may_be_stored {
                     self.memory.with(key, |state| state.unanswered_status = Some(Box::new(write)));
+                }
+                if !matches!(error.class(), ErrorClass::Conflict | ErrorClass::Gone) {
+                    self.memory.with(key, |state| state.is_status_unwritten = true);
                 }
                 self.retry_write(key, TARGET_WRITE, object, &error, Retry::Backoff)
             }

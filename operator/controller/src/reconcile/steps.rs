@@ -3,7 +3,7 @@
 use belay_adapters::cluster::WriteScope;
 use belay_engine::plan::{PauseIntent, Precondition, RecordKind, Step};
 
-use crate::stores::Kind;
+use crate::{memory::StepId, stores::Kind};
 
 /// The label in metrics of a write to a ReleaseTarget.
 pub(super) const TARGET_WRITE: &str = "target";
@@ -116,6 +116,10 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::RecordSightings { .. } | Step::DeleteFailureLog { .. } => TARGET_WRITE,
         Step::DeleteTarget { .. } => "delete-target",
     }
+}
+
+pub(super) fn step_id(step: &Step) -> StepId {
+    StepId { label: step_name(step), object: object_name(step).to_owned() }
 }
 
 /// Identifies the object of a step in the log.

@@ -19,7 +19,7 @@ use super::{MemberSummary, Peer};
 use crate::{
     approval::pinned_images,
     history::{
-        condition, from_release_name, has_ended, is_healthy, is_same, last_activation,
+        condition, from_release_name, has_ended, is_healthy, is_refused, is_same, last_activation,
         must_roll_back, reason, tag,
     },
 };
@@ -82,7 +82,8 @@ impl Fingerprint {
         if let Some(rollback) = &peer.rollback {
             // The name of the Release that it leaves differs from member to member, so only its
             // presence is hashed.
-            (has_ended(rollback), from_release_name(rollback).is_some()).hash(&mut hashers.facts);
+            let has_started = from_release_name(rollback).is_some();
+            (has_ended(rollback), has_started, is_refused(rollback)).hash(&mut hashers.facts);
         }
         hashers.finish()
     }

@@ -89,6 +89,15 @@ impl<'a> History<'a> {
         self.pending_rollbacks().next().is_some()
     }
 
+    /// Whether a pending Rollback is not refused.
+    pub(crate) fn has_rollback_under_way(&self) -> bool {
+        self.pending_rollbacks().any(is_under_way)
+    }
+
+    pub(crate) fn has_refused_rollback(&self) -> bool {
+        self.pending_rollbacks().any(is_refused)
+    }
+
     /// The automatic Rollback from the last activation of a Release.
     pub(crate) fn system_rollback(&self, from: &Release) -> Option<&'a Rollback> {
         let name = Some(self.system_rollback_name(from, last_activation(from)?.ordinal));

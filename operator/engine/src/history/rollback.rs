@@ -1,8 +1,11 @@
 //! Typed access to a Rollback.
 
 use belay_api::{
-    Rollback,
+    NamedValue as _, Rollback,
+    conditions::{RollbackCondition, find, find_true},
+    reasons::InProgressReason,
     rollback::{InitiatorType, RollbackStatus},
+    target::Note,
 };
 
 use crate::stored;
@@ -31,6 +34,42 @@ pub fn has_ended(rollback: &Rollback) -> bool {
 
 pub fn attempts(rollback: &Rollback) -> Option<i32> {
     rollback.status.as_ref()?.attempt_count
+}
+
+/// The API server's words, if it does not accept the Rollback's write and Belay keeps trying.
+pub fn refusal(rollback: &Rollback) -> Option<&str> {
+    let status = rollback.status.as_ref().filter(|status| !status.is_terminal())?;
+    Some(&find_true(&status.conditions, Note::KeepsTrying.as_str())?.message)
+}
+
+/// Whether it has a [`refusal`]. Nothing waits for such a Rollback, because it may never arrive.
+pub fn is_refused(rollback: &Rollback) -> bool {
+    refusal(rollback).is_some()
+}
+
+/// Whether it has not ended, and is not refused.
+pub fn is_under_way(rollback: &Rollback) -> bool {
+    !has_ended(rollback) && !is_refused(rollback)
+}
+
+/// Whether a denied or failed write does not end it. That is so for an automatic Rollback, and for
+/// a person's that has replaced a refused one.
+pub(crate) fn keeps_trying(rollback: &Rollback) -> bool {
+    is_system(rollback) || is_refused(rollback)
+}
+
+/// The reason of its condition `InProgress`.
+pub fn progress_reason(rollback: &Rollback) -> Option<InProgressReason> {
+    let conditions = &rollback.status.as_ref()?.conditions;
+    find(conditions, RollbackCondition::InProgress.as_str())?.reason.parse().ok()
+}
+
+/// Whether it is refused, and its last attempt is over.
+pub(crate) fn awaits_next_attempt(rollback: &Rollback) -> bool {
+    matches!(
+        progress_reason(rollback),
+        Some(InProgressReason::AttemptDenied | InProgressReason::AttemptFailed)
+    )
 }
 
 /// The name of the Release that its spec asks for. Without one, Belay chooses.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     neighbours::{Accuracy, Neighbours, Registries, ReleaseLimit},
-    refused::{PauseRefused, RefusalCause, RefusedApply},
+    refused::{FailedWrite, PauseRefused, RefusalCause, RefusedApply},
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     source::{ImageAnswer, ImageDetails, SourceAnswer},
 };

@@ -7,7 +7,10 @@
 use belay_api::{Release, annotations::Mode, target::Note};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{findings::Findings, target_view::Target};
+use super::{
+    findings::{Findings, Stall},
+    target_view::Target,
+};
 use crate::{
     history::{
         condition, has_failed, has_outage_without_note, is_healthy, is_unavailable, open_activation,
@@ -100,8 +103,7 @@ fn classify(
 
     let available = running.filter(|active| is_healthy(active) && !is_unavailable(active));
     // A failure that Belay undoes has notifications of its own.
-    let left_failed =
-        running.filter(|active| has_failed(active) && !target.history.has_pending_rollback());
+    let left_failed = running.filter(|active| has_failed(active) && !is_being_undone(target));
     let shortage =
         available.or(left_failed).and_then(|judged| find_shortage(target, judged, findings));
 
@@ -118,6 +120,12 @@ fn classify(
     } else {
         Serving
     }
+}
+
+/// Whether a Rollback is under way, and no write holds it up.
+fn is_being_undone(target: &Target<'_>) -> bool {
+    let stall = target.stored_conditions.stalled_by(&[Stall::WriteRefused, Stall::WriteFailed]);
+    target.history.has_rollback_under_way() && stall.is_none()
 }
 
 /// Describes an outage. Its text stays while the pods are unknown, or Ready for a moment.

@@ -241,7 +241,7 @@ impl World {
             0 => RefusalCause::Denied { message },
             _ => RefusalCause::Failed { message },
         };
-        let times = 1 + self.rng.roll(4);
+        let times = [1, 2, 3, 8][self.rng.roll(4)];
         self.log(|| format!("{times} applies fail: {cause:?}"));
         self.trouble = vec![cause; times];
     }

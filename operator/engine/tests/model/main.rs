@@ -109,6 +109,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "gate Blocked",
     "gate InFlight",
     "gate WaitingForImage",
+    "rollback AttemptDenied",
     "rollback DeadlineExceeded",
     "rollback DeploymentSucceeded",
     "rollback DeploymentSuperseded",
@@ -252,6 +253,7 @@ fn the_rules_notice_an_image_that_no_release_names() {
         force: false,
         reason: ApplyReason::Update,
         attempt: None,
+        rollback_uid: None,
     };
     assert_eq!(world.check_images(&intent), Err("an image without a Release"));
 }

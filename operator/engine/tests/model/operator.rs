@@ -343,9 +343,7 @@ impl World {
 
     pub(crate) fn dry_run(&mut self, intent: &Intent) {
         if self.is_accepted(intent) {
-            self.observed
-                .refused_apply
-                .take_if(|refused| !matches!(refused.cause, RefusalCause::Conflict { .. }));
+            self.observed.refused_apply.take_if(|refused| refused.is_ended_by_dry_run());
             self.observed
                 .automation
                 .denied_updates

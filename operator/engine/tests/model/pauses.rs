@@ -1,10 +1,8 @@
 //! Changes to pauses by the operator and by users, and the invariants of pauses.
 
-use belay_api::{
-    conditions::find, gates::Verdict, release::ReleaseStatus, rollback::RollbackStatus,
-    target::Note,
-};
+use belay_api::{conditions::find, gates::Verdict, release::ReleaseStatus, target::Note};
 use belay_engine::{
+    history::{is_refused, is_under_way},
     observed::{PauseKey, PauseKind, PauseRefused, RefusalCause, Scaler, ScalerFacts},
     pause::PauseClaim,
     plan::{Intent, PauseIntent, Precondition},
@@ -307,6 +305,11 @@ impl World {
             return Ok(());
         }
 
+        // A refused Rollback gets its pause only after the apply.
+        if intent.attempt.is_some() && self.rollbacks().iter().any(is_refused) {
+            return Ok(());
+        }
+
         let violation =
             |what: &str| Err(format!("{what}: {intent:?} by {:?}", self.observed.scaler));
         let Some(reading) = &self.observed.scaler else {
@@ -403,10 +406,7 @@ impl World {
             }
         });
 
-        let goes_back = self
-            .rollbacks()
-            .iter()
-            .any(|rollback| !rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal));
+        let goes_back = self.rollbacks().iter().any(is_under_way);
         is_wanted && (is_rolling || goes_back || self.is_about_to_apply(object))
     }
 

@@ -9,7 +9,7 @@ use belay_api::{
 };
 use belay_engine::{
     block::Block,
-    history::{is_group_rollback, was_crashing},
+    history::{is_group_rollback, is_refused, was_crashing},
     plan::{ApplyReason, Intent, Plan, Step},
     workload::WorkloadKind,
 };
@@ -123,7 +123,8 @@ impl World {
             })
         });
         if let Some(attempt) = intent.attempt {
-            if rollback.is_none() || !(1..=3).contains(&attempt) {
+            let uid = rollback.and_then(|rollback| rollback.metadata.uid.as_ref());
+            if rollback.is_none() || attempt < 1 || uid != intent.rollback_uid.as_ref() {
                 return violation("an attempt that was not counted");
             }
         } else {
@@ -359,12 +360,13 @@ impl World {
     ) -> Result<(), String> {
         let is_system = old.spec.initiated_by.type_ == InitiatorType::System;
         let is_follower = is_group_rollback(old);
+        let keeps_trying = is_system || is_refused(old);
         let none = RollbackStatus::default();
         let old = old.status.as_ref().unwrap_or(&none);
         if old.is_terminal() && new != old {
             return Err("an ended Rollback changed".to_owned());
         }
-        if new.attempt_count.is_some_and(|count| !(1..=3).contains(&count)) {
+        if !keeps_trying && new.attempt_count > old.attempt_count.max(Some(3)) {
             return Err("too many attempts".to_owned());
         }
 

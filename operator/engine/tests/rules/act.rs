@@ -64,9 +64,7 @@ impl Case {
                         .retain(|old| old.release != intent.release);
                     let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
                     self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
-                    self.observed
-                        .refused_apply
-                        .take_if(|refused| !matches!(refused.cause, RefusalCause::Conflict { .. }));
+                    self.observed.refused_apply.take_if(|refused| refused.is_ended_by_dry_run());
                 }
                 true
             }

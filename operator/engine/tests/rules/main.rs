@@ -47,6 +47,7 @@ mod pods;
 mod policy;
 mod read_only;
 mod real_registries;
+mod refused_writes;
 mod registry;
 mod replay;
 mod repositories;

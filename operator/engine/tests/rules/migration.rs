@@ -199,7 +199,7 @@ fn without_the_permission_nothing_moves_and_nothing_is_read() {
 #[rstest]
 #[case::foreign_owner(|case: &mut Case| case.workload().containers[0].owners.push(held_by("terraform", true, 0)), "FieldConflict")]
 #[case::admission(|case: &mut Case| case.refusals = vec![RefusalCause::Denied { message: "unsigned".into() }; 99], "ApplyRefused")]
-#[case::verifier_is_down(|case: &mut Case| case.refusals = vec![RefusalCause::Failed { message: "timeout".into() }; 99], "ApplyRefused")]
+#[case::verifier_is_down(|case: &mut Case| case.refusals = vec![RefusalCause::Failed { message: "timeout".into() }; 99], "WriteFailed")]
 fn no_job_exists_while_the_update_would_be_refused(
     #[case] refuse: fn(&mut Case),
     #[case] reason: &str,

@@ -300,6 +300,10 @@ named_values! {
         DeploymentTriggered = "DeploymentTriggered" => [Watch],
         /// True: an attempt failed and another one follows.
         Retrying = "Retrying" => [Watch],
+        /// True: the API server has denied the last attempt, and Belay waits for the next one.
+        AttemptDenied = "AttemptDenied" => [Watch],
+        /// True: the last attempt has failed without a denial, and Belay waits for the next one.
+        AttemptFailed = "AttemptFailed" => [Watch],
         /// True: the workload is paused (`spec.paused`), so Kubernetes does not replace its pods.
         TargetPaused = "TargetPaused" => [ResumeRollout],
         /// False: it completed.

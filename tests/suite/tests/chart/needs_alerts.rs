@@ -55,6 +55,7 @@ macro_rules! of_web {
 }
 
 const FAILED: &str = of_web!("belay_rollback_last_failure_timestamp_seconds", "");
+const UNWRITTEN: &str = of_web!("belay_target_status_unwritten", "");
 const BROKEN: &str = of_web!("belay_target_info", r#"stalled="Broken""#);
 /// Stands in place of a namespace, and means that the alert names the target of these series.
 const WEB: &str = "shop/web";
@@ -84,6 +85,8 @@ const CASES: &[Case] = &[
     ),
     (&[LEADS, (FAILED, "_x49 2940x10")], &[("BelayRollbackFailed", WEB)]),
     (&[LEADS, (FAILED, "60x47 2880x10")], &[("BelayRollbackFailed", WEB)]),
+    (&[LEADS, (UNWRITTEN, "_x47 1x10")], &[]),
+    (&[LEADS, (UNWRITTEN, "_x42 1x10")], &[("BelayStatusUnwritten", WEB)]),
     // An old failure, and a Prometheus that has lost its data.
     (&[LEADS, (FAILED, "_x49 60x10")], &[]),
     (

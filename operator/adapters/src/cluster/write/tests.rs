@@ -82,6 +82,7 @@ fn intent(force: bool) -> Intent {
         force,
         reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,
+        rollback_uid: None,
     }
 }
 

@@ -1,13 +1,16 @@
-//! The events that follow from the end of a Rollback.
+//! The events that follow from the end of a Rollback, or from its refusal.
 
-use belay_api::{Release, Rollback, conditions::find, reasons::SucceededReason, rollback::Driver};
+use belay_api::{
+    NamedValue as _, Release, Rollback, conditions::find, reasons::SucceededReason,
+    rollback::Driver,
+};
 
 use super::{NotifiedTarget, clip_cause};
 use crate::{
     advice::failure_sentence,
     history::{
-        excuse, from_release_name, has_ended, is_group_rollback, is_system, name, tag,
-        to_release_name,
+        excuse, from_release_name, has_ended, is_group_rollback, is_refused, is_system, name,
+        refusal, tag, to_release_name,
     },
     notification::{Event, EventKind},
 };
@@ -23,9 +26,19 @@ impl NotifiedTarget<'_> {
 
         let conditions = &after.status.as_ref()?.conditions;
         let result = find(conditions, "Succeeded")?;
-        let kind = kind_of_end(after, result.reason.parse().ok()?)?;
         let from = from_release_name(after).map(|name| self.version_or_name(name));
         let to = to_release_name(after).map(|name| self.version_or_name(name));
+        if let Some(words) = refusal(after) {
+            // A person's Rollback is refused only if it has replaced one, which has been announced.
+            let is_news = is_system(after) && !is_refused(before);
+            return is_news.then(|| Event {
+                reason: SucceededReason::DeploymentFailed.as_str().to_owned(),
+                cause: clip_cause(&format!("Belay keeps trying: {words}")),
+                ..self.event(EventKind::RollbackFailed, from, to, result)
+            });
+        }
+
+        let kind = kind_of_end(after, result.reason.parse().ok()?)?;
         let mut event = self.event(kind, from, to, result);
         if kind == EventKind::RollbackFailed {
             return Some(event.with_advice_for_change(conditions));

@@ -6,7 +6,10 @@ use super::NotifiedTarget;
 use crate::{
     block::Block,
     group::Peer,
-    history::{has_ended, has_finished_rollout, is_healthy, last_activation, open_activation, tag},
+    history::{
+        has_ended, has_finished_rollout, is_healthy, is_under_way, last_activation,
+        open_activation, tag,
+    },
     judge::Comparison,
     notification::{EventKind, Outlook, Situation},
     order::Order,
@@ -40,7 +43,7 @@ impl NotifiedTarget<'_> {
             EventKind::Failed | EventKind::Blocked => {
                 let Some(release) = self.release_of(to) else { return situation };
                 situation.is_down = self.is_down();
-                situation.is_rolling_back = !self.rollbacks.iter().copied().all(has_ended);
+                situation.is_rolling_back = self.rollbacks.iter().copied().any(is_under_way);
                 if self.does_previous_serve(release) {
                     situation.serving = self.if_still_serving(from);
                 }

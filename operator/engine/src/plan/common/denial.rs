@@ -30,6 +30,11 @@ pub(crate) fn describe(refusal: &str, instance: &str) -> (Stall, Message) {
     (stall, message)
 }
 
+/// The message of the stall `WriteFailed`. `error` names the write, and quotes the server.
+pub(crate) fn describe_failure(error: &str) -> String {
+    format!("a write keeps failing, and Belay keeps trying: {error}")
+}
+
 /// The stall for a refusal of a migration's Job. Somebody else's policy may accept the Job as soon
 /// as CI has signed its image, so the commands that wait must be able to recognise that case.
 pub(crate) fn stall_for_job(refusal: &str, instance: &str) -> Stall {

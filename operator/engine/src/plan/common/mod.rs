@@ -4,6 +4,7 @@ pub(super) mod analysis;
 pub(super) mod backup;
 pub(super) mod cleanup;
 pub(super) mod denial;
+mod failed_write;
 pub(super) mod objects;
 pub(super) mod policy;
 pub(super) mod rollback_status;

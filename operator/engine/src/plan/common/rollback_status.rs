@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
-    Duration, Release, Rollback,
+    Duration, NamedValue as _, Release, Rollback,
     conditions::{ConditionStatus, RollbackState},
     limits,
     reasons::{InProgressReason, Rejection, SucceededReason},
@@ -19,12 +19,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::objects::put_condition;
 use crate::{
-    history::{History, is_system, rollback_name, tag},
+    history::{History, is_system, refusal, rollback_name, tag},
     plan::{PlannedEvent, Precondition, Step, findings::Findings},
     time,
 };
 
-/// How many attempts a Rollback gets before it fails.
+/// How many attempts a Rollback gets before it fails, or counts as refused if it keeps trying.
 pub(crate) const MAX_ATTEMPTS: i32 = 3;
 const MAX_BACKOFF_SECONDS: u64 = 120;
 const MAX_JITTER_PERCENT: u64 = 25;
@@ -58,7 +58,11 @@ impl RollbackEnd {
 
     pub(crate) fn timed_out(rollback: &Rollback) -> Self {
         let message = format!("it did not end within {}", rollback.spec.timeout);
-        Self::new(SucceededReason::DeadlineExceeded, message)
+        let end = Self::new(SucceededReason::DeadlineExceeded, message);
+        match refusal(rollback) {
+            Some(words) => end.with_detail(words),
+            None => end,
+        }
     }
 
     /// Appends a detail to the message.
@@ -96,7 +100,7 @@ impl RollbackEnd {
         namespace: &str,
         now: Timestamp,
     ) -> Step {
-        let mut status = status_of(rollback);
+        let mut status = status_without_refusal(rollback);
         let message = limits::clip(&self.message, limits::CONDITION_MESSAGE);
         status.message = Some(message.clone());
         status.completion_time = Some(Time(now));
@@ -125,6 +129,12 @@ impl RollbackEnd {
 
 pub(crate) fn status_of(rollback: &Rollback) -> RollbackStatus {
     rollback.status.clone().unwrap_or_default()
+}
+
+pub(crate) fn status_without_refusal(rollback: &Rollback) -> RollbackStatus {
+    let mut status = status_of(rollback);
+    status.conditions.retain(|condition| condition.type_ != Note::KeepsTrying.as_str());
+    status
 }
 
 pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Step {
@@ -193,6 +203,20 @@ impl History<'_> {
             return None;
         }
         Some(write_rollback(rollback, status))
+    }
+
+    /// Stores that the Rollback is refused with these words, and keeps trying.
+    pub(crate) fn report_refusal(
+        &self,
+        rollback: &Rollback,
+        reason: InProgressReason,
+        words: &str,
+    ) -> Step {
+        let mut status = status_of(rollback);
+        self.put_progress(&mut status, reason);
+        let note = Note::KeepsTrying;
+        put_condition(&mut status.conditions, note, ConditionStatus::True, words, self.now);
+        write_rollback(rollback, status)
     }
 
     pub(crate) fn end_rollback(

@@ -190,14 +190,15 @@ pub(crate) fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'
     let may_replace_it =
         target.settings.is_manual && target.active.is_some_and(is_written_by_other);
 
-    // A newer version may be the fix for failing pods or for a failed Rollback, so it does not wait
-    // for those.
-    if target.history.has_pending_rollback() {
+    // A newer version may be the fix for failing pods, or for a Rollback that has failed or is
+    // refused, so it does not wait for those.
+    if target.history.has_rollback_under_way() {
         Some("a Rollback is under way")
     } else if is_rolling
         && !may_replace_it
         && target.failing_pod().is_none()
         && failed_rollback(target, rollout).is_none()
+        && !target.history.has_refused_rollback()
     {
         Some("a rollout is under way")
     } else if target.workload.rollout.paused {

@@ -79,5 +79,5 @@ fn retry_time(target: &Target<'_>, candidate: &Candidate) -> Option<Timestamp> {
     let name = target.release_name(&candidate.tag);
     let denied =
         target.observed.automation.denied_updates.iter().find(|denied| denied.release == name)?;
-    Some(denied.retry_time())
+    Some(denied.retry_time(&target.operator.timings))
 }

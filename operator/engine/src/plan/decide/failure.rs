@@ -41,7 +41,11 @@ use crate::{
 };
 
 /// Rolls a failed update back once, or leaves it in place and stalls.
-pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
+pub(super) fn respond<'a>(
+    target: &Target<'a>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Rule<'a> {
     let Some(active) = target.active else { return Continue(()) };
     let Some(open) = open_activation(active) else { return Continue(()) };
     let cause = if has_failed(active) {
@@ -65,7 +69,9 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
     if let Some(rollback) = target.history.system_rollback(active) {
         if has_ended(rollback) {
             decide_to_write(end_run_if_recovered(target, active, findings))?;
-            findings.stall(Stall::RollbackFailed, format!("{cause}; {}", message_of(rollback)));
+            // If a person's Rollback has taken its place, that one knows what went wrong.
+            let last = failed_rollback(target, rollout).unwrap_or(rollback);
+            findings.stall(Stall::RollbackFailed, format!("{cause}; {}", message_of(last)));
         }
         return Continue(());
     }

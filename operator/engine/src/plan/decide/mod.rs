@@ -14,6 +14,7 @@ mod failure;
 mod foreign_rollout;
 mod meaning;
 mod pin;
+mod refused_rollback;
 mod request;
 mod restore;
 mod rollback;
@@ -101,7 +102,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     }
 
     // Then come failures, of this target or of another member of its group.
-    failure::respond(target, findings)?;
+    failure::respond(target, rollout, findings)?;
     decide_to_write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
     decide_to_write(group::follow_rollback(target, findings))?;

@@ -14,17 +14,17 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, advance, crashing, decide_to_write, select};
+use super::{Decision, Rule, advance, crashing, decide_to_write, refused_rollback, select};
 use crate::{
     history::{
-        attempts, from_release_name, has_started, is_group_rollback, is_proven, is_system,
-        last_activation, named_destination, rollback_name, succeeded_time, tag, to_release_name,
-        verdict,
+        attempts, awaits_next_attempt, from_release_name, has_started, is_group_rollback,
+        is_proven, is_refused, is_system, last_activation, named_destination, succeeded_time, tag,
+        to_release_name, verdict,
     },
     judge::RolloutState,
     plan::{
         Lookup, Rollout, Step,
-        common::rollback_status::RollbackEnd,
+        common::rollback_status::{RollbackEnd, status_without_refusal, write_rollback},
         findings::{Findings, Progress},
         healthy_template,
         source::registry::{Recheck, avoids_gone_images, recheck},
@@ -36,20 +36,21 @@ use crate::{
 /// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.
 const MAX_WAIT_FOR_KEDA: SignedDuration = SignedDuration::from_secs(25);
 
-/// Advances one Rollback. A user's Rollback pre-empts an automatic one; otherwise they run in
-/// order.
+/// Advances one Rollback. A user's Rollback pre-empts an automatic or a refused one; otherwise they
+/// run in order.
 pub(super) fn carry_out<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Rule<'a> {
     let history = &target.history;
-    if let Some(user) = history.pending_rollbacks().find(|rollback| !is_system(rollback))
-        && let Some(system) = history.pending_rollbacks().find(|rollback| is_system(rollback))
-    {
-        let end = RollbackEnd::superseded(format!("pre-empted by {}", rollback_name(user)));
-        return decide_to_write(history.end_rollback(system, &end, findings));
+    // This comes first, so that a person's Rollback inherits nothing from one that is outdated.
+    for rollback in history.pending_rollbacks() {
+        if let Some(end) = refused_rollback::end_if_image_changed(target, rollback) {
+            return decide_to_write(history.end_rollback(rollback, &end, findings));
+        }
     }
+    decide_to_write(refused_rollback::replace(target, findings))?;
 
     // A Rollback that has started is finished before another begins.
     let started = history.pending_rollbacks().find(|rollback| has_started(rollback));
@@ -150,6 +151,9 @@ fn follow<'a>(
     let to = to_release_name(rollback).and_then(|name| history.release(name));
     let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
     let is_at_destination = history.is_active(to);
+    if is_at_destination && is_refused(rollback) {
+        return Ok(decide_to_write(write_rollback(rollback, status_without_refusal(rollback))));
+    }
     if is_at_destination && let Some(decision) = return_to_skipped(target, rollback, findings) {
         return Ok(Break(decision));
     }
@@ -187,12 +191,16 @@ fn follow<'a>(
     }
 
     findings.wait_until(WaitReason::RollbackTimeout, timeout);
+    refused_rollback::report(rollback, to, findings);
     let message = format!("to {}", tag(to));
     if target.workload.rollout.paused {
         findings.show_progress(Progress::RollbackPaused, message);
         return in_progress(InProgressReason::TargetPaused);
     }
-    findings.show_progress(Progress::RollingBack, message);
+    // Commands that wait take `Progressing` for a reason to go on waiting.
+    if !is_refused(rollback) {
+        findings.show_progress(Progress::RollingBack, message);
+    }
     if is_at_destination {
         return in_progress(InProgressReason::DeploymentTriggered);
     }
@@ -207,6 +215,9 @@ fn follow<'a>(
             "{} changed the image meanwhile",
             target.owner_name()
         )));
+    }
+    if awaits_next_attempt(rollback) {
+        return Ok(refused_rollback::await_next_attempt(target, rollback, findings));
     }
     Ok(Break(match block_left_versions(target, rollback, to) {
         Some(step) => Decision::Write(step),

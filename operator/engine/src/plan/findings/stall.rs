@@ -15,11 +15,15 @@ pub(crate) enum Stall {
     UnsupportedStrategy,
     StuckPod,
     // An apply is due and cannot be made.
+    /// The API server does not accept the apply of a Rollback that keeps trying.
+    RollbackRefused,
     GitOpsPreventsMove,
     PermissionMissing,
     RefusedByBelay,
     /// Somebody else's admission policy or webhook refuses the apply.
     ApplyRefused,
+    WriteRefused,
+    WriteFailed,
     FieldConflict,
     RepositoryDiffers,
     ReleaseNameTaken,
@@ -50,10 +54,12 @@ pub(crate) enum Stall {
 
 impl Stall {
     /// The stalls that a plan can detect only while the source can be read.
-    pub(crate) const NEEDING_SOURCE: [Self; 12] = [
+    pub(crate) const NEEDING_SOURCE: [Self; 14] = [
         Self::PermissionMissing,
         Self::RefusedByBelay,
         Self::ApplyRefused,
+        Self::WriteRefused,
+        Self::WriteFailed,
         Self::FieldConflict,
         Self::RepositoryDiffers,
         Self::ReleaseNameTaken,
@@ -89,6 +95,8 @@ impl Stall {
             Self::PermissionMissing | Self::RefusedByBelay | Self::ApplyRefused => {
                 StalledReason::ApplyRefused
             }
+            Self::WriteRefused => StalledReason::WriteRefused,
+            Self::WriteFailed => StalledReason::WriteFailed,
             Self::FieldConflict => StalledReason::FieldConflict,
             Self::RepositoryDiffers => StalledReason::RepositoryDiffers,
             Self::ReleaseNameTaken => StalledReason::ReleaseNameTaken,
@@ -97,7 +105,7 @@ impl Stall {
             Self::FirstRolloutStuck | Self::RolloutFailed | Self::ForeignRolloutStuck => {
                 StalledReason::Broken
             }
-            Self::RollbackFailed => StalledReason::RollbackFailed,
+            Self::RollbackRefused | Self::RollbackFailed => StalledReason::RollbackFailed,
             Self::Withdrawn => StalledReason::Withdrawn,
             Self::GroupMismatch => StalledReason::GroupMismatch,
             Self::JobRefusedByAdmission | Self::MigrationCannotStart => {

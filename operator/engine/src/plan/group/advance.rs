@@ -60,7 +60,7 @@ fn why_member_cannot_take(
         Some(refusal)
     } else if let Some(other) = peer.other_operator(&target.operator.instance) {
         Some(format!("is followed by the operator {other}"))
-    } else if peer.is_rolling_back() {
+    } else if peer.is_rolling_back() && !peer.is_rollback_refused() {
         Some("is rolling back".to_owned())
     } else if settings.hold.is_some() && !passes_hold {
         Some("is held".to_owned())

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     history::{
-        end_time, has_failed, has_started, is_written_by_other, last_activation, name,
+        end_time, has_failed, has_started, is_refused, is_written_by_other, last_activation, name,
         open_activation, reason, to_release_name,
     },
     judge::RolloutState,
@@ -168,12 +168,13 @@ fn is_our_rollout(target: &Target<'_>, rollout: &Rollout) -> bool {
         && target.owns_images()
 }
 
-/// Whether a Rollback has started and not applied its images yet.
+/// Whether a Rollback has started, has not applied its images yet, and is not refused.
 fn is_rolling_back(target: &Target<'_>) -> bool {
     let history = &target.history;
     history
         .pending_rollbacks()
         .filter(|rollback| rollback.spec.driver == Driver::Native && has_started(rollback))
+        .filter(|rollback| !is_refused(rollback))
         .filter_map(|rollback| history.release(to_release_name(rollback)?))
         .any(|to| !history.is_active(to))
 }
@@ -187,6 +188,7 @@ fn will_roll_back(target: &Target<'_>) -> bool {
     if open_activation(active).is_none()
         || !has_failed(active)
         || history.rollback_to(active).is_some()
+        || history.has_refused_rollback()
     {
         return false;
     }

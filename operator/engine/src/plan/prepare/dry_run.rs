@@ -78,9 +78,6 @@ pub(super) fn check_all_recent(target: &Target<'_>, tag: &str, findings: &mut Fi
     outcome
 }
 
-fn dry_run_lookup(target: &str, mut intent: Intent) -> Lookup {
-    // A dry run stores nothing, so it needs no precondition, which any update of the workload's
-    // status would break.
-    intent.precondition.resource_version.clear();
-    Lookup::DryRun { target: target.to_owned(), intent: Box::new(intent) }
+fn dry_run_lookup(target: &str, intent: Intent) -> Lookup {
+    Lookup::DryRun { target: target.to_owned(), intent: Box::new(intent.into_dry_run()) }
 }

@@ -14,7 +14,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use self::{change::ImageChange, ownership::ApplyObstacle};
 use super::{StageOutcome, Step, decide::Decision, findings::Findings, pause, target_view::Target};
-use crate::history::name;
+use crate::history::{is_refused, name};
 
 /// A check either ends the stage, or passes a value on to the later checks. So a `?` after a check
 /// returns the outcome of the stage, if the check has ended it.
@@ -64,21 +64,25 @@ fn apply(target: &Target<'_>, change: &ImageChange<'_>, findings: &mut Findings)
         Err(obstacle) => return refuse(target, change, obstacle, findings),
     };
 
-    // Two things may have to come before the apply: the Release stores why it is applied, and KEDA
-    // is paused.
-    if let Some(step) = reason::announce(target, change.release, change.reason()) {
-        return StageOutcome::Write(step);
-    }
-    if let Some(outcome) = pause::claim_before_apply(target, &intent, findings) {
-        return outcome;
-    }
-
     // Without this, each retry of a refused apply would clear the stall, and the next refusal would
     // announce it again. A forced apply resolves the conflict that caused its refusal, and a
     // Rollback reports refusals through its attempts.
     if change.rollback.is_none() && !intent.force {
         ownership::keep_refusal(target, name(change.release), findings);
     }
+
+    // Two things may have to come before the apply: the Release stores why it is applied, and KEDA
+    // is paused.
+    if let Some(step) = reason::announce(target, change.release, change.reason()) {
+        return StageOutcome::Write(step);
+    }
+    // A refused Rollback would pause and resume KEDA with every attempt. So it gets its pause just
+    // after an attempt has succeeded.
+    let may_pause = change.rollback.is_none_or(|attempt| !is_refused(attempt.rollback));
+    if may_pause && let Some(outcome) = pause::claim_before_apply(target, &intent, findings) {
+        return outcome;
+    }
+
     if let Some(event) = change.event() {
         findings.add_planned_event(event);
     }

@@ -4,13 +4,13 @@
 //! without force first, and forces only after a conflict has named managers whose image it may
 //! replace.
 
-use belay_api::gates::WaitReason;
+use belay_api::{Rollback, gates::WaitReason};
 use jiff::Timestamp;
 
 use super::ImageChange;
 use crate::{
     annotations::is_gitops,
-    history::name,
+    history::{attempts, name},
     observed::{RefusalCause, RefusedApply},
     plan::{
         Intent, StageOutcome,
@@ -20,9 +20,6 @@ use crate::{
         target_view::Target,
     },
 };
-
-/// After this many failed dry runs in a row the target stalls, so that somebody hears of it.
-const MAX_FAILURES: u32 = 3;
 
 /// Why an apply cannot be sent now.
 pub(super) enum ApplyObstacle {
@@ -36,8 +33,8 @@ pub(super) enum ApplyObstacle {
     Conflict(Vec<String>),
     /// The API server or admission rejected the apply.
     Denied { message: String, retry: Timestamp },
-    /// The request failed and may succeed later.
-    Failed { message: String, retry: Timestamp },
+    /// The request failed and may succeed later. Otherwise the target stalls at `stall_time`.
+    Failed { message: String, stall_time: Timestamp, retry: Timestamp },
 }
 
 /// How to send an apply again that the API server has refused.
@@ -48,10 +45,14 @@ pub(super) enum Retry {
 }
 
 /// Whether an apply needs a dry run. It does only if something depends on it before it is made:
-/// other members, a migration or a KEDA pause. Otherwise the apply itself is the test.
+/// other members, a migration, a KEDA pause, or a refused Rollback that it would replace. Otherwise
+/// the apply itself is the test.
 pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
     let has_migration = target.settings.before.is_some();
-    !target.peers.is_empty() || has_migration || pause::will_pause(target)
+    !target.peers.is_empty()
+        || has_migration
+        || pause::will_pause(target)
+        || target.history.has_refused_rollback()
 }
 
 /// Builds the apply for a change of images.
@@ -74,8 +75,8 @@ pub(super) fn build_intent(
         return Err(ApplyObstacle::OtherRepository(message));
     }
 
-    let attempt = change.rollback.map(|attempt| attempt.number);
-    let force = match last_refusal(target, name(change.release), attempt) {
+    let rollback = change.rollback.map(|attempt| attempt.rollback);
+    let force = match last_refusal(target, name(change.release), rollback) {
         Some(refusal) => decide_retry(target, refusal, &change.force_against)? == Retry::Forced,
         None => false,
     };
@@ -93,19 +94,22 @@ pub(super) fn build_intent(
         release: name(change.release).to_owned(),
         force,
         reason: change.reason(),
-        attempt,
+        attempt: change.rollback.map(|attempt| attempt.number),
+        rollback_uid: rollback.and_then(|rollback| rollback.metadata.uid.clone()),
     })
 }
 
-/// The last refusal of this apply, unless the workload's spec has changed since. `attempt` is the
-/// number of a Rollback's attempt, if a Rollback asks for the apply.
+/// The last refusal of this apply, unless the workload's spec has changed since. `rollback` is the
+/// Rollback that asks for the apply, if one does.
 fn last_refusal<'a>(
     target: &Target<'a>,
     release: &str,
-    attempt: Option<i32>,
+    rollback: Option<&Rollback>,
 ) -> Option<&'a RefusedApply> {
     let generation = target.workload.rollout.generation;
-    target.refused_apply(release, attempt).filter(|refusal| refusal.generation == generation)
+    let uid = rollback.and_then(|rollback| rollback.metadata.uid.as_ref());
+    let refusal = target.refused_apply(release, rollback.and_then(attempts))?;
+    (refusal.generation == generation && refusal.rollback_uid.as_ref() == uid).then_some(refusal)
 }
 
 /// Like `last_refusal`, for an apply that no Rollback asks for.
@@ -124,9 +128,8 @@ pub(super) fn decide_retry(
 ) -> Result<Retry, ApplyObstacle> {
     // A Rollback sends no dry run, and it retries by counting a new attempt.
     let is_rollback = refusal.attempt.is_some();
-    let retry = refusal.retry_time();
+    let retry = refusal.retry_time(&target.operator.timings);
     let is_due = !is_rollback && target.now >= retry;
-    let is_dry_run = !is_rollback && needs_dry_run(target);
 
     match &refusal.cause {
         RefusalCause::Conflict { managers } if may_force(target, managers, force_against) => {
@@ -134,11 +137,11 @@ pub(super) fn decide_retry(
         }
         RefusalCause::Conflict { managers } => Err(ApplyObstacle::Conflict(managers.clone())),
         RefusalCause::Denied { .. } | RefusalCause::Failed { .. } if is_due => Ok(Retry::Unforced),
-        // A dry run that keeps failing is reported like a denial, so that the target stalls.
-        RefusalCause::Failed { message } if !is_dry_run || refusal.times < MAX_FAILURES => {
-            Err(ApplyObstacle::Failed { message: message.clone(), retry })
+        RefusalCause::Failed { message } => {
+            let stall_time = refusal.stall_time(&target.operator.timings);
+            Err(ApplyObstacle::Failed { message: message.clone(), stall_time, retry })
         }
-        RefusalCause::Denied { message } | RefusalCause::Failed { message } => {
+        RefusalCause::Denied { message } => {
             Err(ApplyObstacle::Denied { message: message.clone(), retry })
         }
     }
@@ -208,10 +211,13 @@ pub(super) fn report(
             let (stall, message) = denial::describe(&message, &target.operator.instance);
             findings.stall(stall, message);
         }
-        ApplyObstacle::Failed { message, retry } => {
-            findings.show_progress(Progress::ApplyFailed, message);
+        ApplyObstacle::Failed { message, stall_time, retry } => {
             findings.wait_until(WaitReason::ApiBackoff, retry);
-            return StageOutcome::Preparing;
+            if !findings.is_due_or_wake(stall_time, target.now) {
+                findings.show_progress(Progress::ApplyFailed, message);
+                return StageOutcome::Preparing;
+            }
+            findings.stall(Stall::WriteFailed, denial::describe_failure(&message));
         }
     }
     StageOutcome::Idle
@@ -221,9 +227,15 @@ pub(super) fn report(
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
     if let Some((stall, message)) = target.refusal_stall(release) {
         findings.stall(stall, message);
-    } else if let Some(refusal) = last_refusal_outside_rollback(target, release)
-        && let RefusalCause::Failed { message } = &refusal.cause
-    {
+        return;
+    }
+
+    let rollback_attempt = None;
+    let Some(refusal) = target.refused_apply(release, rollback_attempt) else { return };
+    let RefusalCause::Failed { message } = &refusal.cause else { return };
+    if target.now < refusal.stall_time(&target.operator.timings) {
         findings.show_progress(Progress::ApplyFailed, message);
+    } else {
+        findings.stall(Stall::WriteFailed, denial::describe_failure(message));
     }
 }

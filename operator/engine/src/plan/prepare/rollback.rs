@@ -2,12 +2,16 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, Rollback, gates::WaitReason, reasons::Rejection};
+use belay_api::{
+    Release, Rollback,
+    gates::WaitReason,
+    reasons::{InProgressReason, Rejection},
+};
 
 use super::{ApplyObstacle, Check, ImageChange, change::RollbackAttempt};
 use crate::{
     advice::RESTORE_ROLES,
-    history::{attempts, created, is_system, tag},
+    history::{attempts, created, is_refused, is_system, keeps_trying, tag},
     plan::{
         Lookup, StageOutcome,
         common::{
@@ -69,7 +73,7 @@ pub(super) fn prepare_attempt<'a>(
     Continue(change)
 }
 
-/// Ends the Rollback because of an obstacle, or starts its next attempt if the obstacle may pass.
+/// Ends the Rollback because of an obstacle, or lets it try again if the obstacle may pass.
 pub(super) fn fail(
     target: &Target<'_>,
     attempt: RollbackAttempt<'_>,
@@ -77,18 +81,32 @@ pub(super) fn fail(
     findings: &mut Findings,
 ) -> StageOutcome {
     let RollbackAttempt { rollback, number } = attempt;
+    let keep_trying = |reason, words: &str| {
+        StageOutcome::Write(target.history.report_refusal(rollback, reason, words))
+    };
+
     let end = match obstacle {
         ApplyObstacle::GitOps(_) => RollbackEnd::rejected(Rejection::ManagedByGitOps),
         ApplyObstacle::Conflict(managers) => {
             RollbackEnd::failed(format!("{} owns the image", managers.join(", ")))
         }
-        ApplyObstacle::Denied { message, .. } if denial::is_from_rbac(&message) => {
-            RollbackEnd::failed(format!("{message}; {}", RESTORE_ROLES.template()))
+        ApplyObstacle::Unjustified(message) | ApplyObstacle::OtherRepository(message) => {
+            RollbackEnd::failed(message)
         }
-        ApplyObstacle::Unjustified(message)
-        | ApplyObstacle::OtherRepository(message)
-        | ApplyObstacle::Denied { message, .. } => RollbackEnd::failed(message),
+        ApplyObstacle::Denied { mut message, .. } => {
+            if denial::is_from_rbac(&message) {
+                message = format!("{message}; {}", RESTORE_ROLES.template());
+            }
+            if keeps_trying(rollback) {
+                return keep_trying(InProgressReason::AttemptDenied, &message);
+            }
+            RollbackEnd::failed(message)
+        }
         ApplyObstacle::Failed { message, .. } => {
+            // The first failures wake nobody, because most are over within seconds.
+            if is_refused(rollback) || (keeps_trying(rollback) && number >= MAX_ATTEMPTS) {
+                return keep_trying(InProgressReason::AttemptFailed, &message);
+            }
             if let Some(status) = &rollback.status
                 && let Some(next) = &status.next_attempt_time
                 && target.now < next.0

@@ -26,8 +26,9 @@ use crate::{
     annotations::{is_interactive_tool, is_kubectl},
     history::{
         Began, Cause, activations, announced_reason, attempts, causes_annotation,
-        causes_by_ordinal, end_time, forget_runs, from_release_name, has_failed, last_activation,
-        must_roll_back, name, next_ordinal, open_activation, tag, to_release_name, true_condition,
+        causes_by_ordinal, end_time, forget_runs, from_release_name, has_failed, is_refused,
+        last_activation, must_roll_back, name, next_ordinal, open_activation, tag, to_release_name,
+        true_condition,
     },
     image::ImageRef,
     plan::{
@@ -116,10 +117,11 @@ fn end_run(
     findings: &mut Findings,
 ) {
     let Some(last) = status.activations.last_mut() else { return };
-    let is_rolled_back = target
-        .history
-        .pending_rollbacks()
-        .any(|rollback| from_release_name(rollback) == Some(name(release)));
+    // While a Rollback is refused, an update or somebody else may end the run instead.
+    let is_rolled_back = target.history.pending_rollbacks().any(|rollback| {
+        from_release_name(rollback) == Some(name(release))
+            && (!is_refused(rollback) || to_release_name(rollback) == target.active.map(name))
+    });
     let (active_reason, ready_reason, verdict) = if is_rolled_back {
         (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
     } else if target.active.is_some() {

@@ -12,8 +12,8 @@ use crate::{
     deploy::DeployRequest,
     group::{MemberSummary, Peer},
     history::{
-        has_ended, has_finished_rollout, is_same, last_activation, name, open_activation,
-        previous_release, tag,
+        has_ended, has_finished_rollout, is_refused, is_same, last_activation, name,
+        open_activation, previous_release, tag,
     },
     migration::MigrationRecord,
     observed::DryRun,
@@ -218,6 +218,10 @@ impl<'a> Member<'a> {
     pub(crate) fn waits_for_migration(&self) -> bool {
         let mut candidates = self.observed.status.iter().flat_map(|status| &status.candidates);
         candidates.any(|candidate| candidate.known_gate() == Some(Gate::WaitingForMigration))
+    }
+
+    pub(crate) fn is_rollback_refused(&self) -> bool {
+        self.observed.rollback.as_deref().is_some_and(is_refused)
     }
 
     pub(crate) fn is_rolling_back(&self) -> bool {

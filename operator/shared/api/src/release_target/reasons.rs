@@ -135,7 +135,8 @@ table! {
         /// Two updates were rolled back within 24 hours, so the next one needs a person. That ends
         /// once an update has become healthy.
         BreakerOpen = "BreakerOpen", Release => [History, Allow],
-        /// The Rollback failed too.
+        /// The Rollback failed too, or the API server does not accept its write. The message says
+        /// if Belay keeps trying.
         RollbackFailed = "RollbackFailed", Health => [Status, History],
         /// A GitOps controller owns the image, so Belay leaves it alone.
         ManagedByGitOps = "ManagedByGitOps", Apply
@@ -155,6 +156,16 @@ table! {
             Advice("make the image meet the admission policy, or ask the cluster admin; Belay \
                     retries"),
             Why
+        ],
+        /// For a minute, the API server has denied a write that Belay needs in order to go on, such
+        /// as that of a Release or a Rollback. Belay keeps trying.
+        WriteRefused = "WriteRefused", Release => [
+            Advice("correct the quota, policy or role that the message names; Belay retries")
+        ],
+        /// For a minute, a write that Belay needs in order to go on has failed without a denial.
+        /// Belay keeps trying, and commands that wait go on waiting.
+        WriteFailed = "WriteFailed", Release => [
+            Advice("check the API server, and any webhook that the message names; Belay retries")
         ],
         /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so
         /// Belay cannot see newer versions. It keeps asking, and continues once it gets an answer.
@@ -339,6 +350,9 @@ named_values! {
         /// On an AutomatedRollbackPolicy: it leaves people an hour to undo a change of the pod
         /// template, and then rolls back.
         PolicyWaits = "PolicyWaits",
+        /// On a Rollback: the API server does not accept its write, and Belay keeps trying until
+        /// the timeout. The message quotes the server.
+        KeepsTrying = "KeepsTrying",
     }
 }
 
