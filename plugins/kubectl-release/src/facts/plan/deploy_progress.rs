@@ -252,7 +252,7 @@ fn wants(member: &Snapshot, release: &Release) -> bool {
 }
 
 fn stops_the_update(stall: StalledReason) -> bool {
-    use StalledReason::{ApplyRefused, FieldConflict, MigrationCannotStart};
+    use StalledReason::{ApplyRefused, FieldConflict, MigrationCannotStart, WriteRefused};
 
-    matches!(stall, ApplyRefused | FieldConflict | MigrationCannotStart)
+    matches!(stall, ApplyRefused | FieldConflict | MigrationCannotStart | WriteRefused)
 }

@@ -1,7 +1,8 @@
 //! Creates the Rollback. Its name derives from both Releases, so a second user's request collides
 //! with the first and joins it.
 
-use belay_api::{GROUP, Rollback, VERSION, rollback::RollbackStatus};
+use belay_api::{GROUP, Rollback, VERSION, rollback::RollbackStatus, target::Note};
+use belay_engine::notes::has_note;
 use kube::api::DynamicObject;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -72,7 +73,8 @@ pub(super) async fn create(
     ))
 }
 
-/// Returns the Rollback called `name`, if it is in progress and goes to the same Release.
+/// Returns the Rollback called `name`, if it is in progress, goes to the same Release, and is not
+/// refused.
 async fn join_existing(
     target: TargetRef<'_>,
     plan: &RollbackPreview,
@@ -84,7 +86,10 @@ async fn join_existing(
     let object = json!(rollback);
 
     let status = object.get("status").and_then(|status| RollbackStatus::deserialize(status).ok());
-    if status.as_ref().is_some_and(RollbackStatus::is_terminal) {
+    let is_over_or_refused = |status: &RollbackStatus| {
+        status.is_terminal() || has_note(&status.conditions, Note::KeepsTrying)
+    };
+    if status.as_ref().is_some_and(is_over_or_refused) {
         return Ok(None);
     }
 

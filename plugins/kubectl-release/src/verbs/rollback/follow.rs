@@ -1,4 +1,4 @@
-//! Watches a Rollback until it finishes, and prints one line per change.
+//! Watches a Rollback until it finishes or is denied, and prints one line per change.
 
 use std::{pin::pin, time::Duration};
 
@@ -9,7 +9,10 @@ use belay_api::{
     rollback::RollbackStatus,
     values::NamedValue as _,
 };
-use belay_engine::advice::advice_for_change;
+use belay_engine::{
+    advice::advice_for_change,
+    history::{progress_reason, refusal},
+};
 use futures::TryStreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher};
 
@@ -72,8 +75,18 @@ async fn watch(
         };
         has_existed = true;
 
-        let status = Object::<Rollback>::parse(rollback)?.value.status.unwrap_or_default();
-        let line = describe_status(&status);
+        let rollback = Object::<Rollback>::parse(rollback)?.value;
+        let status = rollback.status.clone().unwrap_or_default();
+        let reason = progress_reason(&rollback);
+        let line = match (reason, refusal(&rollback)) {
+            (Some(InProgressReason::AttemptDenied), Some(words)) => {
+                format!("the rollback is denied: {words}")
+            }
+            (Some(InProgressReason::AttemptFailed), Some(words)) => {
+                format!("an attempt has failed: {words}")
+            }
+            _ => describe_status(&status),
+        };
         if line != last_line {
             let time = format_rfc3339(session.out.now());
             let Snapshot { namespace, name, .. } = target.snapshot;
@@ -83,6 +96,14 @@ async fn watch(
         }
         if status.is_terminal() {
             return report_outcome(target, &status, session);
+        }
+        if reason == Some(InProgressReason::AttemptDenied) {
+            session.out.print_note(format!(
+                "hint: the operator goes on trying for up to {}; once the cause is removed, roll \
+                 back again to try at once",
+                rollback.spec.timeout
+            ))?;
+            return Ok(Exit::Bad);
         }
     }
 }

@@ -203,7 +203,8 @@ impl AwaitedVersion {
             // the version before.
             let stall = TargetSummary::from_status(Some(reading.status)).stalled;
             let candidate = self.find_candidate(reading.status, release);
-            if stall.is_some_and(|stall| stall.reason == Some(StalledReason::ApplyRefused))
+            let reason = stall.and_then(|stall| stall.reason);
+            if matches!(reason, Some(StalledReason::ApplyRefused | StalledReason::WriteRefused))
                 && let Some(why) = self.describe_stall(reading.status, candidate, progress)
             {
                 return Arrival::Failed(why);

@@ -427,8 +427,8 @@ impl AwaitedVersion {
         let cause = TargetSummary::from_status(Some(status)).stalled?;
         let stops_version = match cause.reason {
             Some(StalledReason::InvalidConfig) => true,
-            // The operator keeps asking the source, and goes on as soon as that answers.
-            Some(StalledReason::SourceUnavailable) => false,
+            // The operator keeps asking, and goes on as soon as it gets an answer.
+            Some(StalledReason::SourceUnavailable | StalledReason::WriteFailed) => false,
             Some(reason) if reason.is_ended_by_update() => false,
             // Any other stall counts only once the operator has seen the version.
             _ => candidate.is_some(),
