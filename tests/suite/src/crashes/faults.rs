@@ -1,8 +1,8 @@
 //! The fault matrix: each call of a scenario fails in each way, once or persistently.
 //!
-//! Meanwhile no rule may be broken and the operator must retry at a bounded rate. Once the fault is
-//! gone, the scenario must finish. If the Deployment cannot be patched, it may instead end with a
-//! message that says why.
+//! Meanwhile no rule may be broken and the operator must retry at a bounded rate. A persistent
+//! fault of a write outlasts three attempts, and the target must say so. Once the fault is gone,
+//! the scenario must finish. Only a person's Rollback may instead end with a message that says why.
 
 use std::{
     collections::BTreeMap,
@@ -15,31 +15,44 @@ use anyhow::{Context as _, Result, ensure};
 use belay_components::Load;
 use belay_engine::settings::Settings;
 use belay_testkit::{
-    fault::{Call, Calls, Fault, Nth, Rule, Target},
+    fault::{Answer, Call, Calls, Fault, Nth, Rule, Target},
     wait,
 };
 use futures::{StreamExt as _, stream};
+use http::StatusCode;
+use serde_json::Value;
 
 use super::{
     report::{Breach, Report},
-    scenarios::Scenario,
+    scenarios::{ROLLBACK, Scenario},
     scene::{Disturbance, Scene},
-    timeline::{Kind, condition},
+    timeline::{Kind, Objects, condition},
 };
 use crate::random::SplitMix64;
 
-/// How long a persistent fault lasts: longer than the Lease and the request timeout.
+/// How long a persistent fault lasts at least: longer than the Lease and the request timeout.
 const OUTAGE: Duration = Duration::from_secs(6);
+/// A persistent fault of a write also lasts for this many attempts. A write that took effect is not
+/// sent again, and a conflict is no refusal, so only the time counts for those.
+const OUTLASTED_ATTEMPTS: usize = 4;
+/// How long a write may fail before its target stalls.
+const WRITE_TIMEOUT: belay_api::Duration = belay_api::Duration::from_secs(2);
 /// The limit on attempts of a call during the outage.
 const MAX_ATTEMPTS: usize = 60;
 const SEED: u64 = 21;
 
-/// Plays the whole matrix, or a seeded sample of the given size.
+/// Plays the whole matrix, or a seeded sample of the given size. Half of a sample are faults that
+/// must stall the target.
 pub async fn fault_matrix(
     scenario: &'static Scenario,
     settings: &Settings,
     sample: Option<usize>,
 ) -> Result<Report> {
+    let mut settings = settings.clone();
+    settings.timings.write_timeout = WRITE_TIMEOUT;
+    settings.timings.refusal_delay = settings.timings.attempt_delay;
+    let settings = &settings;
+
     let started = Instant::now();
     let mut report = Report { scenario: scenario.name, ..Report::default() };
     let no_fault = Rule { calls: Calls::any(), nth: Nth::Every, fault: Fault::Pass };
@@ -47,11 +60,14 @@ pub async fn fault_matrix(
     report.add("no fault", &findings);
     report.check()?;
 
-    let mut cases = cases(&calls);
+    let (mut cases, mut others): (Vec<_>, Vec<_>) = cases(&calls).into_iter().partition(must_stall);
     let mut random = SplitMix64::new(SEED);
-    while sample.is_some_and(|size| cases.len() > size) {
-        cases.remove(random.below(cases.len()));
+    for half in [&mut cases, &mut others] {
+        while sample.is_some_and(|size| half.len() > size / 2) {
+            half.remove(random.below(half.len()));
+        }
     }
+    cases.append(&mut others);
     report.points = cases.len();
 
     let mut runs = stream::iter(cases)
@@ -95,14 +111,38 @@ fn cases(calls: &[Call]) -> Vec<Rule> {
 
     let mut rules = Vec::new();
     for (calls, count) in kinds.values() {
+        let mut matrix = Fault::matrix();
+        if writes_for_a_step(calls) {
+            let unreadable = Fault::Answer(Answer::new(StatusCode::OK));
+            matrix.extend([(unreadable.clone(), Nth::Only(1)), (unreadable, Nth::Every)]);
+        }
+
         for nth in 1..=*count {
-            for (fault, times) in Fault::matrix() {
+            for (fault, times) in matrix.clone() {
                 let nth = if times == Nth::Every { Nth::From(nth) } else { Nth::Only(nth) };
                 rules.push(Rule { calls: calls.clone(), nth, fault });
             }
         }
     }
     rules
+}
+
+/// Whether a fault keeps every attempt at a write of a Release, a Rollback or the workload from
+/// taking effect.
+fn must_stall(rule: &Rule) -> bool {
+    let is_conflict = matches!(&rule.fault, Fault::Answer(answer) if answer.status == 409);
+
+    writes_for_a_step(&rule.calls)
+        && matches!(rule.nth, Nth::From(_))
+        && !rule.fault.sends()
+        && !is_conflict
+}
+
+fn writes_for_a_step(calls: &Calls) -> bool {
+    let text = calls.to_string();
+    let Some((verb, resource)) = text.split_once(' ') else { return false };
+    !matches!(verb, "GET" | "LIST" | "WATCH")
+        && matches!(resource.trim_end_matches("/status"), "releases" | "rollbacks" | "deployments")
 }
 
 fn faults(calls: &[Call]) -> usize {
@@ -115,7 +155,9 @@ async fn play(
     rule: Rule,
 ) -> Result<(Vec<Call>, Vec<(Breach, String)>)> {
     let is_reference = rule.fault == Fault::Pass;
-    let may_give_up = rule.calls.to_string().ends_with(" deployments")
+    let must_stall = must_stall(&rule);
+    let may_give_up = scenario.name == ROLLBACK.name
+        && rule.calls.to_string().ends_with(" deployments")
         && (matches!(rule.nth, Nth::From(_))
             || matches!(&rule.fault, Fault::Answer(answer) if answer.status == 403));
 
@@ -132,10 +174,10 @@ async fn play(
     let play = async {
         tokio::select! {
             end = steps => end,
-            never = end_outage(&scene) => match never {},
+            Err(error) = end_outage(&scene, must_stall) => Err(error),
         }
     };
-    let end = scene.run(play, |error| error).await;
+    let end = scene.run(Box::pin(play), |error| error).await;
 
     let mut findings = Vec::from_iter(end.err().map(|error| (Breach::End, format!("{error:#}"))));
     let calls = scene.calls();
@@ -147,39 +189,50 @@ async fn play(
     Ok((calls, findings))
 }
 
-/// Removes the fault once it has lasted for [`OUTAGE`]. It never returns.
-async fn end_outage(scene: &Scene) -> Infallible {
+/// Removes the fault once it has lasted for long enough. It returns only if the target is silent.
+async fn end_outage(scene: &Scene, must_stall: bool) -> Result<Infallible> {
     let mut began = None;
     let over = wait::until("the outage to end", 10 * wait::SOON, || {
         let is_over =
             scene.was_disturbed() && began.get_or_insert_with(Instant::now).elapsed() >= OUTAGE;
         std::future::ready(if is_over { Ok(()) } else { Err("it lasts") })
     });
-    if over.await.is_ok() {
-        scene.plan.clear();
+    if over.await.is_err() {
+        return pending().await;
     }
+
+    // If only writes fail that can wait, the scenario finishes meanwhile.
+    if must_stall {
+        let outlasted = |objects: &Objects| {
+            let attempts = faults(&scene.calls());
+            let target = objects.get(Kind::Target, "web");
+            let is_told = condition(target, "Ready") == "False/Stalled" && names_fault(target);
+            if attempts >= OUTLASTED_ATTEMPTS && is_told {
+                return Ok(());
+            }
+            Err(format!("{attempts} attempts, and Ready={}", condition(target, "Ready")))
+        };
+        scene.until("the target to stall with the server's words", outlasted).await?;
+    }
+    scene.plan.clear();
     pending().await
 }
 
-/// Waits until a failed Rollback or the stalled target names the fault in its status.
+fn names_fault(object: &Value) -> bool {
+    let status = object["status"].to_string();
+    ["injected", "did not get through", "cannot be read"].iter().any(|words| status.contains(words))
+}
+
+/// Waits until a failed Rollback names the fault in its status.
 async fn gave_up(scene: &Scene) -> Result<()> {
     scene
         .until("the operator to say that it cannot patch", |objects| {
-            let mut ended: Vec<_> = objects
+            let mut ended = objects
                 .all(Kind::Rollback)
                 .map(|(_, rollback)| rollback)
-                .filter(|rollback| condition(rollback, "Succeeded").starts_with("False/"))
-                .collect();
-            let target = objects.get(Kind::Target, "web");
-            if condition(target, "Stalled").starts_with("True/") {
-                ended.push(target);
-            }
+                .filter(|rollback| condition(rollback, "Succeeded").starts_with("False/"));
 
-            let names_fault = ended.iter().any(|object| {
-                let status = object["status"].to_string();
-                status.contains("injected") || status.contains("did not get through")
-            });
-            if names_fault { Ok(()) } else { Err(String::new()) }
+            if ended.any(names_fault) { Ok(()) } else { Err(String::new()) }
         })
         .await
 }

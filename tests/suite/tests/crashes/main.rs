@@ -82,7 +82,7 @@ async fn exhaustive_an_operator_that_ends_differently_is_noticed() -> Result<()>
 async fn no_fault_of_any_call_breaks_a_rule(#[case] sample: Option<usize>) -> Result<()> {
     let _alone = if sample.is_none() { Some(MACHINE.write().await) } else { None };
     let mut reports = Vec::new();
-    for scenario in [&ROLLBACK, &ROLL] {
+    for scenario in [&ROLLBACK, &ROLL, &STUCK] {
         let report = belay_suite::crashes::fault_matrix(scenario, &settings(), sample).await?;
         show(&report)?;
         reports.push(report);

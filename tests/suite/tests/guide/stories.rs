@@ -98,6 +98,26 @@ async fn a_failed_update_says_why() -> Result<()> {
     Ok(())
 }
 
+#[rstest]
+#[case::helm_4(Major::Four)]
+#[case::exhaustive_helm_3(Major::Three)]
+#[tokio::test]
+async fn a_fix_with_helm_outlasts_a_refused_rollback(#[case] major: Major) -> Result<()> {
+    let bed = Bed::installed().await?;
+    let text = read(&["unsigned", "refused-rollback"])?;
+    let suffix = if major == Major::Three { "-3" } else { "-4" };
+    let played = bed.play_with("refused", &text, major, suffix).await;
+    played.map(drop).with_context(|| bed.trouble())
+}
+
+#[tokio::test]
+async fn a_rollback_works_once_its_denial_is_lifted() -> Result<()> {
+    let bed = Bed::installed().await?;
+    let text = read(&["unsigned", "denied-rollback"])?;
+    let played = bed.play_with("denied", &text, Major::Four, "").await;
+    played.map(drop).with_context(|| bed.trouble())
+}
+
 #[tokio::test]
 async fn needs_keda_the_first_advice_ends_an_outage_from_bad_values() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;

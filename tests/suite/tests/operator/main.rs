@@ -29,6 +29,7 @@ mod persons;
 mod pipelines;
 mod policies;
 mod quiet;
+mod refused_writes;
 mod rollback;
 mod rollback_course;
 mod rolls;
