@@ -47,7 +47,7 @@ impl Operator {
 
         for lookup in &plan.lookups {
             match lookup {
-                Lookup::Image(image) => self.look_up_image(key, snapshot, image),
+                Lookup::Image(image) => self.look_up_image(key, snapshot, plan, image),
                 Lookup::Head(image) => self.look_up_digest(key, snapshot, image),
                 Lookup::Scaler => {
                     if let Some(workload) = &snapshot.workload {
@@ -138,12 +138,11 @@ impl Operator {
     }
 
     /// Starts to check an image in the background, including its platforms.
-    fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
+    fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, plan: &Plan, image: &str) {
         let Some(mut check) = build_image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
-        // Only a target that follows a registry uses the date and the details of an image.
-        check.needs_details =
-            key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
+        // A target that follows a registry always uses the date and the details of an image.
+        check.needs_details = plan.reads_build_dates || key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
         self.memory.with(key, |state| self.drop_old_answers(&mut state.image_checks, image));
 
         let read = move |operator: Arc<Self>, _| async move {

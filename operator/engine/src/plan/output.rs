@@ -69,6 +69,9 @@ pub struct Plan {
     /// Background reads that a later reconcile needs.
     #[serde(rename = "look")]
     pub lookups: Vec<Lookup>,
+    /// Whether those reads must include an image's build date, even if the target follows GitHub.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reads_build_dates: bool,
     /// Events to send once the API server has accepted the write.
     #[serde(rename = "notices")]
     pub events: Vec<PlannedEvent>,

@@ -99,6 +99,10 @@ pub(super) enum Concern {
     NoNextTag,
     /// It may be newer than the running version, although its tag does not prove that.
     MayBeNewer,
+    /// Its image has the flaw [`ImageFlaw::Older`].
+    Older,
+    /// Its image has the flaw [`ImageFlaw::Behind`].
+    Behind,
     /// The tag looks like an update, but does not name an image that can run.
     NoImage,
     /// The tag is probably not an update, but is worth listing among the candidates.
@@ -384,7 +388,10 @@ impl Gates<'_> {
         let image_tag = candidate.image_tag.as_ref()?;
         let (message, concern) = match self.context.flaws.get(image_tag)? {
             ImageFlaw::NoImage(message) => (message, Concern::NoImage),
-            ImageFlaw::Older(message) => (message, Concern::MayBeNewer),
+            ImageFlaw::Older(message) => (message, Concern::Older),
+            // `deploy` also asks what would follow once its version has replaced that image.
+            ImageFlaw::Behind(_) if self.running.rank.version.is_some() => return None,
+            ImageFlaw::Behind(message) => (message, Concern::Behind),
         };
         Some(GateRefusal::new(Gate::Pattern, message).with_concern(concern))
     }

@@ -95,6 +95,9 @@ pub enum ImageFlaw {
     NoImage(String),
     /// It was built long before the running image.
     Older(String),
+    /// It was built before the running image, whose tag has no version. Lower versions are older
+    /// still, whatever their dates say, so none takes its place.
+    Behind(String),
 }
 
 /// An image that the registry does not have.
@@ -116,8 +119,7 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
     let ranked = &ranked_in_scope(&gates);
 
     let mut selection = Selection::default();
-    let mut refusals: Vec<_> =
-        ranked.iter().map(|release| gates.judge(release, &mut selection)).collect();
+    let mut refusals = judge_all(ranked, &gates, &mut selection);
     refuse_ties(ranked, &mut refusals, &gates);
     selection.choice = choose(ranked, &mut refusals);
     selection.fallbacks = find_fallbacks(ranked, &refusals, selection.choice);
@@ -128,11 +130,16 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
         && releases.items.iter().all(|release| running.mismatch(release, settings).is_some());
     let has_concern: Vec<_> =
         refusals.iter().map(|refusal| concern_of(refusal.as_ref()).is_some()).collect();
+    // A version that is built later will follow a tag such as `latest`, so that is no dead end.
+    let awaits_later_build = running.rank.version.is_none()
+        && refusals.iter().any(|refusal| {
+            matches!(concern_of(refusal.as_ref()), Some(Concern::Older | Concern::Behind))
+        });
     add_candidates(&mut selection, ranked, refusals, fits_no_release);
 
     let other_forms = gates.other_forms(ranked);
     selection.newer_in_other_form = other_form::newest(&other_forms).map(|form| form.tag.into());
-    if selection.updates.is_empty() && selection.obstacle.is_none() {
+    if selection.updates.is_empty() && selection.obstacle.is_none() && !awaits_later_build {
         gates.report_dead_end(ranked, &other_forms, &mut selection);
     }
     selection.above_range = gates.describe_above_range(ranked);
@@ -150,6 +157,34 @@ pub fn select(settings: &TargetSettings, context: &SelectionContext<'_>) -> Sele
         selection.behind_hold = unheld.waiting().map(|waiting| waiting.tag.clone()).collect();
     }
     selection
+}
+
+/// The gate that stops each of the candidates, which are sorted with the best first.
+fn judge_all(
+    ranked: &[Ranked<'_>],
+    gates: &Gates<'_>,
+    selection: &mut Selection,
+) -> Vec<Option<GateRefusal>> {
+    let mut refusals = Vec::new();
+    let mut behind = None;
+    for candidate in ranked {
+        let tag = &candidate.release.tag;
+        if let Some(higher) = behind
+            && candidate.mismatch.is_none()
+            && gates.context.allowed != Some(tag)
+        {
+            let message = format!("it is below {higher}, whose image is older than the running one");
+            refusals.push(Some(GateRefusal::new(Gate::Lower, message)));
+            continue;
+        }
+
+        let refusal = gates.judge(candidate, selection);
+        if matches!(concern_of(refusal.as_ref()), Some(Concern::Behind)) {
+            behind = Some(tag);
+        }
+        refusals.push(refusal);
+    }
+    refusals
 }
 
 /// The releases that become candidates, best first.
@@ -314,7 +349,9 @@ fn add_candidates(
             Some(Concern::NoNextTag) => {
                 obstacle.get_or_insert_with(|| Obstacle::NoNextTag(why_skipped(&candidate)));
             }
-            Some(Concern::MayBeNewer) => unclear.push(why_skipped(&candidate)),
+            Some(Concern::MayBeNewer | Concern::Older | Concern::Behind) => {
+                unclear.push(why_skipped(&candidate));
+            }
             Some(Concern::Similar) | None => {}
         }
         selection.candidates.push(candidate);

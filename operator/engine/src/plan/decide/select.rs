@@ -200,6 +200,10 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     let live_digest = target.settings.repo.fixed_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
 
+    if passed_over::replaces_tag_without_version(target) {
+        findings.read_build_dates();
+    }
+
     // The sightings say when Belay first saw each of a registry's tags. `min-age` counts from then.
     let sightings = Sightings::load(target);
     let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();

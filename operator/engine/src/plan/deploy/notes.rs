@@ -1,8 +1,6 @@
 //! Says so if a chosen version keeps the next release away, which would otherwise look like being
 //! up to date.
 
-use belay_api::shell::quote;
-
 use super::{ordinary, version};
 use crate::{
     history::tag,
@@ -20,7 +18,7 @@ pub(crate) fn describe_miscount(target: &Target<'_>) -> Option<String> {
     Some(format!(
         "{running} was counted as version {wrong}, which can keep newer releases away; to let \
          them follow it, run: {}",
-        deploy_command(target, running)
+        target.deploy_command(running)
     ))
 }
 
@@ -50,7 +48,7 @@ pub(crate) fn explain_choice(target: &Target<'_>, selection: &mut Selection) {
         selection.unclear_note.get_or_insert(format!(
             "{release} is skipped: {}, which runs, may be a fix on top of it; if it is not, run: {}",
             tag(active),
-            deploy_command(target, &release)
+            target.deploy_command(&release)
         ));
     }
 }
@@ -76,14 +74,10 @@ fn explain_odd_tag(target: &Target<'_>, running: &str, selection: &mut Selection
     let message = format!(
         "{running} is not numbered like the releases, so none replaces it; to go on with {}, run: {}",
         newest.tag,
-        deploy_command(target, &newest.tag)
+        target.deploy_command(&newest.tag)
     );
     if selection.obstacle.is_some() {
         selection.obstacle = Some(Obstacle::NoNextTag(message.clone()));
     }
     selection.unclear_note = Some(message);
-}
-
-fn deploy_command(target: &Target<'_>, tag: &str) -> String {
-    format!("{} {}", target.plugin_command("deploy"), quote(tag))
 }

@@ -175,6 +175,10 @@ impl Findings {
         self.conclusions.plan.lookups.push(lookup);
     }
 
+    pub(crate) fn read_build_dates(&mut self) {
+        self.conclusions.plan.reads_build_dates = true;
+    }
+
     pub(crate) fn has_lookups(&self) -> bool {
         !self.conclusions.plan.lookups.is_empty()
     }

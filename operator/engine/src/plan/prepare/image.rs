@@ -159,7 +159,7 @@ fn ask_registry(
 }
 
 /// If the candidate's image is old, looks up the running image's build date. Selection skips the
-/// tag if its image is much older than the running one.
+/// tag if its image is older than the running one.
 fn check_age(
     target: &Target<'_>,
     candidate: &Candidate,
@@ -173,30 +173,54 @@ fn check_age(
         return Continue(());
     }
 
+    let mut needs_tag = true;
+    if passed_over::may_have_moved(target, container) && target.has_pods() {
+        findings.watch_pods();
+        if target.observed.pods.value().is_none() && target.observed.limitations.pods_pending {
+            return Break(StageOutcome::Undecided);
+        }
+
+        let images = passed_over::images_of_pods(target, container);
+        needs_tag = images.is_empty();
+        for image in &images {
+            needs_tag |= look_up_running(target, candidate, image, findings)?.is_gone();
+        }
+    }
+    if needs_tag {
+        look_up_running(target, candidate, target.asked_image_of(container), findings)?;
+    }
+
+    match passed_over::flaw(target, container, &candidate.tag, answer) {
+        // The next selection skips the tag with the same gate.
+        Some(ImageFlaw::Older(message) | ImageFlaw::Behind(message)) => {
+            findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::Pattern, message));
+            Break(StageOutcome::Idle)
+        }
+        _ => Continue(()),
+    }
+}
+
+/// Continues with the registry's answer about a running image, with whose date the candidate's is
+/// compared.
+fn look_up_running<'a>(
+    target: &Target<'a>,
+    candidate: &Candidate,
+    image: &str,
+    findings: &mut Findings,
+) -> Check<&'a ImageAnswer> {
     let since = waits_for_registry_since(target, &candidate.tag).unwrap_or(target.now);
-    let Some(running) =
-        registry::look_up_awaited(target, target.asked_image_of(container), Some(since), findings)
-    else {
+    let Some(running) = registry::look_up_awaited(target, image, Some(since), findings) else {
         return Break(StageOutcome::Undecided);
     };
 
-    let (gate, message) = match running.get() {
-        Err(why) => (Gate::RegistryUnavailable, describe_unknown_date(why)),
-        Ok(ImageAnswer::Throttled { is_anonymous, .. }) => {
-            (Gate::RegistryUnavailable, describe_unknown_date(describe_throttling(*is_anonymous)))
-        }
-        Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
-            // The next selection skips the tag with the same gate.
-            Some(ImageFlaw::Older(message)) => (Gate::Pattern, message),
-            _ => return Continue(()),
-        },
+    let why = match running.get() {
+        Err(why) => why,
+        Ok(ImageAnswer::Throttled { is_anonymous, .. }) => describe_throttling(*is_anonymous),
+        Ok(answer) => return Continue(answer),
     };
-    findings.stop_at_gate(&candidate.tag, ClosedGate::new(gate, message));
+    let message = format!("its image is old, and the running one's date is unknown: {why}");
+    findings.stop_at_gate(&candidate.tag, ClosedGate::new(Gate::RegistryUnavailable, message));
     Break(StageOutcome::Idle)
-}
-
-fn describe_unknown_date(why: &str) -> String {
-    format!("its image is old, and the running one's date is unknown: {why}")
 }
 
 /// Since when the registry has held a candidate back, by the stored status.

@@ -1,6 +1,6 @@
 //! Answers questions about the versions that people have chosen with `deploy`.
 
-use belay_api::Release;
+use belay_api::{Release, shell::quote};
 
 use super::Target;
 use crate::{
@@ -54,6 +54,11 @@ impl<'a> Target<'a> {
         self.active.is_some_and(|active| self.choice_of(tag(active)).is_some())
             && accepted
                 .is_some_and(|accepted| accepted.knows_hold(self.workload, &self.operator.prefix))
+    }
+
+    /// The command with which a person chooses this version.
+    pub(crate) fn deploy_command(&self, version: &str) -> String {
+        format!("{} {}", self.plugin_command("deploy"), quote(version))
     }
 
     /// Whether a person has asked for this version, with `allow` or with `deploy`.

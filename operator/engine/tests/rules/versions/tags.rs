@@ -2,6 +2,7 @@
 
 use belay_api::{annotations::AnnotationKey, conditions::find, rollback::InitiatorType};
 use belay_engine::{
+    deploy::DeployRequest,
     observed::{Fact, ImageAnswer, SourceAnswer},
     selection::{Shortlist, SourceQuery},
 };
@@ -314,6 +315,105 @@ fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
     list(&mut case, "1.2.2 1.8.0");
     assert_eq!(case.live(), image("1.2.2"));
     assert_eq!(case.gate("1.8.0"), Some(belay_api::target::Gate::RegistryUnavailable));
+}
+
+/// `latest` runs, and the registry has a version that was built this many days ago. Two lower ones
+/// must never stand in for it: one has no date, and one was rebuilt today.
+fn latest_beside_version(days: Option<i64>) -> Case {
+    let mut case = following("latest", &[("range", "^2")]);
+    let now = case.now;
+    serve_built(&mut case, "2.6.0", days.map(|days| now - days * DAY));
+    serve_built(&mut case, "2.5.9", Some(now));
+    serve_built(&mut case, "2.0.0", None);
+    case
+}
+
+const VERSIONS: &str = "2.0.0 2.5.9 2.6.0";
+
+/// The ages are in days. Each pod has the age of its digest, or `None` if the registry lacks that.
+#[rstest]
+#[case::older(Some(30), 0, &[Some(0)], false)]
+#[case::within_a_day(Some(30), 29, &[Some(29)], true)]
+#[case::two_days(Some(30), 28, &[Some(28)], false)]
+#[case::undated(None, 0, &[Some(0)], true)]
+#[case::the_tag_has_moved_on(Some(30), 0, &[Some(40)], true)]
+#[case::the_tag_has_moved_back(Some(30), 30, &[Some(0)], false)]
+#[case::one_pod_is_newer(Some(30), 40, &[Some(40), Some(0)], false)]
+#[case::digest_deleted(Some(30), 0, &[None], false)]
+#[case::no_pods(Some(30), 0, &[], false)]
+fn a_tag_without_a_version_is_not_replaced_by_an_older_image(
+    #[case] version: Option<i64>,
+    #[case] tag: i64,
+    #[case] pods: &[Option<i64>],
+    #[case] is_taken: bool,
+) {
+    let mut case = latest_beside_version(version);
+    let now = case.now;
+    serve_built(&mut case, "latest", Some(now - tag * DAY));
+    let letters: Vec<_> = ('b'..).take(pods.len()).map(Some).collect();
+    for (letter, days) in letters.iter().flatten().zip(pods) {
+        if let Some(days) = days {
+            serve_built(&mut case, &format!("latest@{}", digest(*letter)), Some(now - days * DAY));
+        }
+    }
+    case.pods_run(&letters);
+
+    list(&mut case, VERSIONS);
+    assert_eq!(case.live(), image(if is_taken { "2.6.0" } else { "latest" }));
+    if is_taken {
+        return;
+    }
+
+    // The answer stays the same without the pods, so their watch can end.
+    assert!(!case.plan().watches_pods);
+    let pods = case.observed.pods.clone();
+    case.observed.pods = Fact::Unknown { reason: "not watched".to_owned(), read: at(case.now) };
+    assert_eq!((case.work(DAY), case.stalled()), (Vec::new(), None));
+    let note = case.message("NextReleaseUnclear");
+    assert!(note.starts_with("2.6.0 is skipped: its image was built on "), "{note}");
+    assert!(note.ends_with("run: kubectl release deploy web -n shop 2.6.0"), "{note}");
+
+    case.observed.pods = pods;
+    let later = case.now;
+    serve_built(&mut case, "2.6.1", Some(later));
+    list(&mut case, &format!("{VERSIONS} 2.6.1"));
+    assert_eq!(case.live(), image("2.6.1"));
+}
+
+#[rstest]
+fn deploy_replaces_latest_with_an_older_image(#[values(false, true)] follows_github: bool) {
+    let mut case = latest_beside_version(Some(30));
+    let now = case.now;
+    serve_built(&mut case, "latest", Some(now));
+    let tag = if follows_github { "v2.6.0" } else { "2.6.0" };
+    if follows_github {
+        case.annotate(AnnotationKey::Repo, "acme/web");
+        case.publish(tag);
+        serve_built(&mut case, "2.6.0", Some(now - 30 * DAY));
+        case.work(HOUR);
+    } else {
+        list(&mut case, VERSIONS);
+    }
+    assert!(case.plan().reads_build_dates);
+    assert_eq!(case.live(), image("latest"));
+    assert!(case.message("NextReleaseUnclear").ends_with(&format!("deploy web -n shop {tag}")));
+
+    let request = DeployRequest {
+        id: "1".to_owned(),
+        target: "web".to_owned(),
+        tag: tag.to_owned(),
+        uid: case.workload().uid.clone(),
+        time: at(case.now),
+        by: "ann".to_owned(),
+        reason: None,
+        force: false,
+        hold: false,
+        answer: None,
+    };
+    case.annotate(AnnotationKey::Deploy, &request.to_annotation());
+    case.work(HOUR);
+    assert_eq!(case.live(), image("2.6.0"));
+    assert!(!case.plan().reads_build_dates);
 }
 
 #[rstest]
