@@ -211,8 +211,8 @@ pub struct Cli {
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
-    /// Fail on serious warnings, before Helm changes anything. Use this with tools that hide Helm's
-    /// output when it succeeds
+    /// Also fail on warnings, before Helm changes anything. An upgrade that would run the wrong
+    /// version fails without this
     #[arg(long, env = "BELAY_STRICT", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub strict: bool,
 

@@ -76,9 +76,6 @@ async fn a_recipe_keeps_the_operators_image_and_shows_a_warning(
     fs::write(work.join("provider.tf"), PROVIDER)?;
     std::os::unix::fs::symlink(top("tests/suite/charts/guide"), work.join("chart"))?;
     let label = if deploy.contains("kustomized") { "payments" } else { "" };
-    // The recipes of the tools that hide Helm's output have `--strict`.
-    let is_refused = !deploy.starts_with("helm ") && !deploy.contains("live");
-    let replicas = if is_refused { 2 } else { 3 };
     let commands = format!(
         "```console
 $ {prepare}
@@ -91,14 +88,13 @@ $ kubectl -n shop get deployment web -o jsonpath='{{..image}} {{.spec.replicas}}
 registry.example/web:1.4.2 2 {label}
 $ echo '{{replicas: 3, image: {{tag: 2.0.0}}}}' > values.yaml
 $ {deploy} >> log 2>&1; test $? = 0; echo failed $?
-failed {}
-$ tr -s ' \\n' ' ' < log | grep -o -m1 'is overridden by the live 1.4.2' | uniq
-is overridden by the live 1.4.2
+failed 1
+$ tr -s ' \\n' ' ' < log | grep -o -m1 '1.4.2 would go on running' | uniq
+1.4.2 would go on running
 $ kubectl -n shop get deployment web -o jsonpath='{{..image}} {{.spec.replicas}}'
-registry.example/web:1.4.2 {replicas}
+registry.example/web:1.4.2 2
 ```
-",
-        u8::from(is_refused)
+"
     );
     let component = |binary| cluster.components().binary(binary);
     let providers = component(Binary::Tofu)?.with_file_name("../plugins");

@@ -22,13 +22,10 @@ use crate::{
     runs::{self, Helm, LIVE, WEB_MANIFEST},
 };
 
-const WARNING: &str = "belay: Deployment shop/web: the chart's version 2.0.0 is overridden by the live \
-    1.4.2. To run the chart's image, use `kubectl release deploy web 2.0.0 -n shop`, which rolls \
-    back if it fails. If it needs this upgrade's values, upgrade once with \
-    `--post-renderer-args=--accept-image`\n";
+const WARNING: &str = "belay: --keep-owner has no effect without --fields all\n";
 
-/// A shell with Helm's name. It takes the command `template` for a script, which runs `belay` on a
-/// chart whose tag is too high.
+/// A shell with Helm's name. It takes the command `template` for a script, which runs `belay` with
+/// an option that has no effect.
 struct StandIn {
     folder: TempDir,
     server: FakeServer,
@@ -45,10 +42,10 @@ impl StandIn {
         runs::shell_named_helm(folder.path()).await?;
         let script = format!(
             "if [ \"$1\" = --help ]; then {help}; exit; fi\n{first}\n\
-             (exec \"$BELAY\" < in.yaml 2> own.log)\nexit $?\n"
+             (exec \"$BELAY\" --keep-owner=scaler < in.yaml 2> own.log)\nexit $?\n"
         );
         fs::write(folder.path().join("template"), script)?;
-        fs::write(folder.path().join("in.yaml"), WEB_MANIFEST.replace("1.0.0", "2.0.0"))?;
+        fs::write(folder.path().join("in.yaml"), WEB_MANIFEST)?;
         Ok(Self { folder, server })
     }
 

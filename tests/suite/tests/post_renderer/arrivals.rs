@@ -16,7 +16,7 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Apply, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Server,
+            self, Apply, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Refuses, Server,
             Silent, Upgrade, Warns,
         },
         tell,
@@ -76,6 +76,7 @@ macro_rules! update {
 }
 const UPDATE: Step = update!("7.4.0");
 const ACCEPT: &str = "--post-renderer belay --post-renderer-args=--accept-image";
+const KEPT: &str = "would go on running in place of the chart's";
 const STRICT: &str = "--post-renderer belay --post-renderer-args=--strict";
 
 const POOL: Chart = (
@@ -121,11 +122,11 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("7.0.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
     Upgrade("7.0.2", ACCEPT, "scale:7.0.2"), Upgrade("7.0.2", STRICT, "scale:7.0.2"), Silent,
 ])]
-#[case::exhaustive_a_change_gets_one_line(IMAGES, &[
+#[case::exhaustive_a_new_commit(IMAGES, &[
     Upgrade("9be01fa", "", "scale:9be01fa"), update!("c3d1e07"),
-    Upgrade("e1d07c3", DEFAULT, "scale:c3d1e07"), Warns("is overridden by the live scale:c3d1e07"),
-    Upgrade("e1d07c3", DEFAULT, "scale:c3d1e07"), Silent,
-    Upgrade("9be01fa", DEFAULT, "scale:c3d1e07"), Warns("image scale:9be01fa is overridden"),
+    Refuses("e1d07c3", DEFAULT, KEPT), Refuses("e1d07c3", DEFAULT, KEPT),
+    Upgrade("9be01fa", DEFAULT, "scale:c3d1e07"), Upgrade("e1d07c3", ACCEPT, "scale:e1d07c3"),
+    Refuses("9be01fa", DEFAULT, KEPT),
 ])]
 #[case::exhaustive_after_a_belay_that_remembered_no_image(IMAGES, &[
     Upgrade("7.1.0", "", "scale:7.1.0"), UPDATE, Earlier("7.1.0", "/belay-chart-value/d"),
@@ -133,7 +134,8 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     update!("7.5.0"), Upgrade("7.4.0", DEFAULT, "scale:7.5.0"), Warns("version 7.4.0 is overridden"),
 ])]
 #[case::the_chart_stops_following(IMAGES, &[
-    Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Conflicts("7.2.0 free", DEFAULT, "scale:7.2.0"), Silent,
+    Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Refuses("7.2.0 free", DEFAULT, "it loses belay.dev/repo"),
+    Conflicts("7.5.0 free", DEFAULT, "scale:7.5.0"), Silent,
 ])]
 #[case::exhaustive_an_annotation_from_kubectl_stays(IMAGES, &[
     Upgrade("7.1.0 free", DEFAULT, "scale:7.1.0"), Kubectl("annotate deployment/scale belay.dev/repo=acme/scale"),
@@ -141,8 +143,9 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 ])]
 #[case::exhaustive_a_container_is_left_out(IMAGES, &[
     Upgrade("7.1.0 side", DEFAULT, "scale:7.1.0 scale:7.1.0"), update!("7.4.0", "7.4.0"),
-    Conflicts("7.2.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.2.0"),
-    Upgrade("7.3.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.3.0"), Warns("`belay.dev/container: app,side`"),
+    Refuses("7.2.0 side narrow", DEFAULT, "would no longer follow that container"),
+    Conflicts("7.4.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.4.0"), update!("7.6.0"),
+    Upgrade("7.5.0 side narrow", DEFAULT, "scale:7.6.0 scale:7.5.0"), Warns("`belay.dev/container: app,side`"),
 ])]
 #[case::a_new_member(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0 pair", DEFAULT, "scale:7.4.0 scale:7.4.0"), Silent,
@@ -154,19 +157,19 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 ])]
 #[case::exhaustive_annotations_of_the_pod((TEMPLATE, r"deployment/scale {..image}/{.metadata.annotations.belay\.dev/repo}/{.metadata.annotations.belay\.dev/release}"), &[
     Upgrade("7.1.0 pod", DEFAULT, "scale:7.1.0/acme/scale/"), UPDATE,
-    Upgrade("7.1.0 pod", DEFAULT, "scale:7.4.0/acme/scale/r"), Silent, Conflicts("7.2.0 free", DEFAULT, "scale:7.2.0//r"),
+    Upgrade("7.1.0 pod", DEFAULT, "scale:7.4.0/acme/scale/r"), Silent, Conflicts("7.5.0 free", DEFAULT, "scale:7.5.0//r"),
 ])]
 #[case::exhaustive_stopped_again(COUNT, &[
     Upgrade("4", DEFAULT, "4"), Kubectl("autoscale deployment/scale --max=20"), Conflicts("0", DEFAULT, "0"),
     Kubectl("scale deployment/scale --replicas=1"), Conflicts("0", DEFAULT, "0"),
 ])]
 #[case::exhaustive_a_job_named_after_its_version(JOBS, &[
-    Upgrade("7.1.0 named", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("8.0.0 named", DEFAULT, "scale:8.0.0"),
-    Warns("has that version in its name"),
+    Upgrade("7.1.0 named", DEFAULT, "scale:7.1.0"), UPDATE, Fails("8.0.0 named", DEFAULT, "scale:7.1.0"),
+    Warns(KEPT), Upgrade("8.0.0 named", ACCEPT, "scale:8.0.0"),
 ])]
 #[case::exhaustive_a_job_outlives_its_workload(JOBS, &[
     Upgrade("7.1.0", DEFAULT, ""), UPDATE, Upgrade("7.1.0 job", DEFAULT, "scale:7.4.0"), Silent,
-    Conflicts("7.1.0 job free", DEFAULT, "scale:7.4.0"), Upgrade("7.1.0 job gone", DEFAULT, "scale:7.4.0"),
+    Conflicts("7.1.0 job free", ACCEPT, "scale:7.4.0"), Upgrade("7.1.0 job gone", DEFAULT, "scale:7.4.0"),
     Upgrade("7.1.0 job gone", DEFAULT, "scale:7.4.0"), Silent,
 ])]
 #[case::a_job_keeps_its_old_image(JOBS, &[
@@ -176,7 +179,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Kubectl("delete job/schema"), Upgrade("7.4.0 job", STRICT, "scale:7.4.0"), Silent,
 ])]
 #[case::exhaustive_a_hook_deletes_a_job(JOBS, &[
-    Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Hooked("8.0.0 job", DEFAULT, "delete job/schema", "scale:7.4.0"),
+    Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Hooked("7.0.0 job", DEFAULT, "delete job/schema", "scale:7.4.0"),
 ])]
 #[case::exhaustive_a_cron_job_keeps_its_fixed_tag((TEMPLATE, "cronjobs {.items[*].spec..image}"), &[
     Upgrade("beta cron", DEFAULT, "scale:beta"),
@@ -188,7 +191,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     update!("7.5.0"), Upgrade("7.5.0 cron member", STRICT, "scale:7.5.0"), Silent,
     update!("7.6.0@sha256:5555555555555555555555555555555555555555555555555555555555555555"),
     Upgrade("7.5.0 cron member", DEFAULT, "scale:7.5.0"), Upgrade("7.6.0 cron member", STRICT, "scale:7.6.0"), Silent,
-    Upgrade("8.0.0 cron member", DEFAULT, "scale:7.6.0"),
+    Fails("8.0.0 cron member", DEFAULT, "scale:7.6.0"),
 ])]
 #[case::exhaustive_after_a_run_that_kept_nothing(POOL, &[
     Plain("3"), RESHARD, Upgrade("3", SHARDER, "12"), Conflicts("5", SHARDER, "5"),

@@ -25,7 +25,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  {{ if not (or $.Values.unfollowed (eq $name "cache")) }}annotations: {belay.dev/repo: acme/web, belay.dev/bake: 1s}{{ end }}
+  {{ if not (or $.Values.unfollowed (eq $name "cache")) }}annotations: {belay.dev/repo: acme/web, belay.dev/bake: 1s, belay.dev/hooks: skip}{{ end }}
 spec:
   paused: {{ not $.Values.runs }}
   replicas: {{ if and $.Values.stopped (eq $name "cache") }}0{{ else }}2{{ end }}
@@ -69,12 +69,13 @@ const FLAGS: [&str; 3] = [
 ///
 /// - `.` passes.
 /// - `x` is refused, because Helm's rollback would lack an image. 0.5.0 refused it too.
-/// - `w` is refused by `--strict`, because the renamed workload would start at an older version.
+///
+/// The two changes in [`DOWNGRADES`] are refused first. Their signs hold with the running tag.
 const CHANGES: [([&str; 3], &str); 12] = [
     (["...", "...", "..."], "--set=tag=2.0.0 --post-renderer-args=--accept-image"),
     ([".xx", "...", ".xx"], "--set=removed=mailer"),
     ([".xx", "...", ".xx"], "--set=noInit=true"),
-    (["wxx", "w.w", "wxx"], "--set=worker=sender"),
+    ([".xx", "...", ".xx"], "--set=worker=sender"),
     ([".xx", "...", ".xx"], "--set=container=main"),
     (["...", "...", "..."], "--set=fixed=true --force-conflicts"),
     (["...", "...", "..."], "--set=stopped=true --force-conflicts"),
@@ -84,6 +85,9 @@ const CHANGES: [([&str; 3], &str); 12] = [
     ([".xx", "...", ".xx"], "--server-side=false"),
     ([".xx", "...", ".xx"], "--server-side=false --force-replace"),
 ];
+
+/// The changes that would start the chart's older version.
+const DOWNGRADES: [&str; 2] = ["--set=worker=sender", "--set=unfollowed=true --force-conflicts"];
 
 const SCALE: &str = r#"patch deployment/cache --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#;
 
@@ -119,13 +123,18 @@ async fn what_passed_still_passes(
 
     let mut wrong = Vec::new();
     for (signs, change) in CHANGES {
-        let ended =
-            upgrade(&format!("--dry-run=server {} {change}", FLAGS[flags])).await?.run().await?;
+        let mut dry_run = format!("--dry-run=server {} {change}", FLAGS[flags]);
+        if DOWNGRADES.contains(&change) {
+            let refused = upgrade(&dry_run).await?.run().await?;
+            ensure!(refused.stderr.contains("`kubectl release values web"), "{refused:?}");
+            dry_run += " --set=tag=1.1.0";
+        }
+
+        let ended = upgrade(&dry_run).await?.run().await?;
         let said = alerts(&ended).join("\n");
         let has_passed = ended.status.success();
         let is_right = match signs[column].chars().nth(flags) {
             Some('x') => !has_passed && said.contains("nothing was changed"),
-            Some('w') => !has_passed && said.contains("set the image's tag to 1.1.0"),
             _ => has_passed,
         };
         if !is_right {

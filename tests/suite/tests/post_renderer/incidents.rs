@@ -10,8 +10,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Apply, Client, Conflicts, Doctor, Fails, Helm, Hooked, In, Kubectl, Live, Name,
-            Paste, Plain, Prints, Restore, Says, Server, Silent, Upgrade, Warns,
+            self, Apply, Client, Conflicts, Doctor, Fails, Helm, Hooked, Kubectl, Live, Name,
+            Paste, Plain, Prints, Refuses, Restore, Says, Server, Silent, Upgrade, Warns,
         },
         tell,
     },
@@ -26,14 +26,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  annotations: {belay.dev/repo: acme/kiosk, note: "VALUE"{{ if has "hooked" $has }}, helm.sh/hook: test{{ end }} }
+  annotations: {belay.dev/repo: acme/kiosk, belay.dev/hooks: skip, note: "VALUE"{{ if has "hooked" $has }}, helm.sh/hook: test{{ end }} }
 spec:
   {{ with regexFind "^[0-9]+" "VALUE" }}replicas: {{ . }}{{ end }}
   paused: true
   selector: {matchLabels: {app: kiosk}}
   template:
     metadata: {labels: {app: kiosk}}
-    spec: {containers: [{name: app, image: 'kiosk:1.0.0'}]}
+    spec: {containers: [{name: app, image: 'kiosk:{{ has "current" $has | ternary "1.6.0" "1.0.0" }}'}]}
 {{ end }}
 {{ if or (has "hpa" $has) (has "elsewhere" $has) }}
 ---
@@ -79,12 +79,13 @@ const SCALE_TO_7: Step = Kubectl(
     r#"patch deployment/kiosk --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#,
 );
 const ATOMIC: &str = "--post-renderer belay --rollback-on-failure --wait=legacy";
+const REPLACE: &str = "--post-renderer belay --server-side=false --force-replace";
 
 /// A chart that says `main`, also in a hook for which Helm does not wait.
 const MAIN: Chart = (
     "apiVersion: apps/v1
 kind: Deployment
-metadata: {name: kiosk, annotations: {belay.dev/repo: 'oci://registry.example/kiosk:main'}}
+metadata: {name: kiosk, annotations: {belay.dev/repo: 'oci://registry.example/kiosk:main', belay.dev/hooks: skip}}
 spec:
   replicas: VALUE
   paused: true
@@ -181,14 +182,14 @@ data:
     Upgrade("10", ALL, "90"), Silent,
 ])]
 #[case::exhaustive_a_hook_gets_the_digest_of_a_fixed_tag(MAIN, &[
-    Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED),
-    In(&[Mode::Helm3], &[Warns("Belay does not run hooks"), Upgrade("2", DEFAULT, PINNED)]), Silent,
+    Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED), Silent,
     Server(&[Helm("get hooks", ""), Prints(PINNED, true)]),
 ])]
 #[case::a_rename_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
-    Server(&[Fails("2 renamed broken", ATOMIC, "kiosk/2/kiosk:1.6.0"), Warns("is refused, and nothing was changed")]),
-    Upgrade("2 renamed", DEFAULT, "stall/2/kiosk:1.0.0"), Warns("set the image's tag to 1.6.0"),
+    Server(&[Fails("2 renamed current broken", ATOMIC, "kiosk/2/kiosk:1.6.0"), Warns("is refused, and nothing was changed")]),
+    Refuses("2 renamed", DEFAULT, "which the chart drops, runs kiosk:1.6.0"), Live("kiosk/2/kiosk:1.6.0"),
+    Upgrade("2 renamed current", DEFAULT, "stall/2/kiosk:1.6.0"),
     Server(&[Warns("--revision 2")]),
     Client(&[Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.6.0"), Silent]),
 ])]
@@ -206,8 +207,8 @@ data:
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Kubectl("annotate deployment/kiosk belay.dev/range=>=1,<2"),
     Server(&[
-        Upgrade("3", "--post-renderer belay --server-side=false --force-replace", "kiosk/3/kiosk:1.6.0"),
-        Warns("a rollback with --force-replace"), Warns("belay.dev/range=>=1,<2"), Paste("kubectl annotate"),
+        Refuses("3", REPLACE, r#"`belay.dev/range: ">=1,<2"`"#), Paste("kubectl annotate"),
+        Upgrade("3", REPLACE, "kiosk/3/kiosk:1.6.0"), Warns("a rollback with --force-replace"),
     ]),
 ])]
 #[case::exhaustive_an_object_that_helm_keeps_is_no_danger(KIOSK, &[
@@ -342,16 +343,26 @@ async fn an_incident_ends_no_worse_than_with_plain_helm(
 }
 
 #[tokio::test]
-async fn a_last_newline_that_helm_4_cuts_is_announced() -> Result<()> {
+async fn a_last_newline_that_helm_4_cuts_is_announced_or_refused() -> Result<()> {
     let release = Release::new(Mode::ServerSide).await?;
-    for (block, flags) in
-        [("|\n    hello", DEFAULT), ("|\n    hello", ""), (">\n    good day", DEFAULT)]
-    {
+    let upgrade = async |block: &str, flags: &str| {
         release.write_chart(&TEXT.replace("VALUE", block))?;
         let ended = release.upgrade(flags).await?.run().await?;
         let text = release.kubectl("get configmap/motd -o jsonpath={.data.text}").await?;
-        let warns = alerts(&ended).iter().any(|line| line.contains("/motd "));
-        assert_eq!(warns, !text.ends_with('\n'), "{text:?}: {}", ended.stderr);
-    }
+        anyhow::Ok((text, alerts(&ended).join("\n")))
+    };
+
+    // An install has no earlier text to compare with, so it only warns.
+    let (text, said) = upgrade("|\n    hello", DEFAULT).await?;
+    let is_cut = text == "hello";
+    assert_eq!(said.contains("may lose its last newline"), is_cut, "{text:?}: {said}");
+
+    upgrade("|\n    hello", "").await?;
+    let (text, said) = upgrade(">\n    good day", DEFAULT).await?;
+    assert_eq!(text, if is_cut { "hello\n" } else { "good day\n" }, "{said}");
+    assert_eq!(said.contains("put a comment line below"), is_cut, "{said}");
+
+    let followed = upgrade(">\n    good day\n# The end.", DEFAULT).await?;
+    assert_eq!(followed, ("good day\n".to_owned(), String::new()));
     Ok(())
 }

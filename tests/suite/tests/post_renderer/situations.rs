@@ -98,7 +98,7 @@ const UPDATE_AGAIN: Step = In(
     INSTALL, UPDATE,
     In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Like(ClientSide), Forget("upgrade --set lag=8"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
     In(&[ServerSide], &[Forget("upgrade --set lag=8 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
-    Run("upgrade --set image.tag=1.9.0"), Decides(Web, "preserve"), Says("overridden"),
+    Run("upgrade --set image.tag=1.9.0"), Decides(Web, "preserve"), Refused("error"), Says("would go on running"), Record("2 deployed"),
     Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]), Server(&[Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
 ])]
 // The same chart with the same values, twice.
@@ -112,9 +112,8 @@ const UPDATE_AGAIN: Step = In(
 // The chart moves to a version above the operator's, then below it.
 #[case::image_changed(Helm3, &[
     INSTALL, UPDATE,
-    Run("upgrade --set image.tag=1.9.0"), Says("overridden"),
-    Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
-    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
+    Run("upgrade --set image.tag=1.9.0"), Refused("error"), Says("would go on running"), Record("1 deployed"),
+    Client(&[Decides(Web, "preserve")]), Server(&[Decides(Web, "strip")]),
     Run("upgrade --set image.tag=0.9.0"),
     Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
@@ -138,9 +137,9 @@ const UPDATE_AGAIN: Step = In(
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("upgrade"), Decides(Web, "preserve"), Decides(Hook, "preserve")]),
     In(&[ClientSide, Helm3ThenHelm4], &[Image(Hook, "1.1.0 by helm/U, stored absent")]),
     Server(&[Image(Hook, "1.1.0 by helm/A, stored absent")]),
-    Run("upgrade --set image.tag=1.9.0 --post-renderer-args=--fields=image"), Decides(Web, "preserve"),
-    Client(&[Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Image(Hook, "1.9.0 by helm/U, stored absent")]),
-    Server(&[Image(Web, "1.1.0 by belay-operator/A + helm/A, stored 1.1.0"), Image(Hook, "1.9.0 by helm/A, stored absent")]),
+    Run("upgrade --set image.tag=1.0.5 --post-renderer-args=--fields=image"), Decides(Web, "preserve"),
+    Client(&[Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Image(Hook, "1.0.5 by helm/U, stored absent")]),
+    Server(&[Image(Web, "1.1.0 by belay-operator/A + helm/A, stored 1.1.0"), Image(Hook, "1.0.5 by helm/A, stored absent")]),
 ])]
 // A CRD in the chart, and an object of it that looks like the workload, under the same name.
 #[case::crds(ServerSide, &[
@@ -149,10 +148,10 @@ const UPDATE_AGAIN: Step = In(
     In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Image(Custom, "1.0.0 by helm/U, stored 1.0.0")]),
     In(&[ServerSide], &[Image(Custom, "1.0.0 by helm/A, stored 1.0.0")]), UPDATE,
     Client(&[Operator(Custom, "1.1.0")]),
-    Run("upgrade --set image.tag=1.9.0"),
-    Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Image(Custom, "1.9.0 by helm/U, stored 1.9.0")]),
-    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none"), Image(Custom, "1.9.0 by helm/A, stored 1.9.0")]),
-    Run("template --include-crds --set image.tag=1.9.0"),
+    Run("upgrade --set image.tag=1.0.5"),
+    Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Image(Custom, "1.0.5 by helm/U, stored 1.0.5")]),
+    Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none"), Image(Custom, "1.0.5 by helm/A, stored 1.0.5")]),
+    Run("template --include-crds --set image.tag=1.0.5"),
     Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0"), Renders("1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none"), Renders("none")]),
 ])]
@@ -343,9 +342,10 @@ const UPDATE_AGAIN: Step = In(
 // The chart no longer asks Belay to follow the workload; its operator still owns the image.
 #[case::followed_once(ServerSide, &[
     INSTALL, UPDATE, Kubectl("annotate deployment/web belay.dev/repo-"),
-    Run("upgrade --set follow=false"), Decides(Web, "pass"), Guide("what-it-decides"),
-    Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
-    Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("2 failed"), Says("--force-conflicts once")]),
+    Run("upgrade --set follow=false"), Decides(Web, "pass"), Refused("error"), Says("it would go back"), Record("1 deployed"),
+    Run("upgrade --set follow=false,image.tag=1.9.0"), Decides(Web, "pass"), Guide("what-it-decides"),
+    Client(&[Image(Web, "1.9.0 by helm/U, stored 1.9.0")]),
+    Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.9.0"), Record("2 failed"), Says("--force-conflicts once")]),
 ])]
 // A person edited a container that Belay does not move.
 #[case::sidecar(Helm3, &[

@@ -10,6 +10,9 @@
 //! `belay` must have announced each conflict that plain Helm does not meet, and none may be about
 //! an image of the operator's.
 //!
+//! If `belay` refuses an upgrade for an image, both charts get the running version, as it advises.
+//! That must be enough.
+//!
 //! After each upgrade with `belay` that succeeds, its preview must show no difference.
 //!
 //! The test plays the controllers itself. Real ones write a status at any time, and one that falls
@@ -372,6 +375,7 @@ impl Comparison {
         run: Run,
     ) -> Result<()> {
         let before = self.live().await?;
+        self.name_running_versions(&before.1).await?;
         let mut deleted_by_hook = before.1.clone();
         deleted_by_hook.retain(|_, (kind, _)| {
             extra_object == HOOK && *kind != Kind::Autoscaler && self.random.below(3) == 0
@@ -477,6 +481,32 @@ impl Comparison {
         Ok(())
     }
 
+    /// Gives the chart the live version of each workload that `belay` refuses.
+    async fn name_running_versions(&mut self, live: &Objects) -> Result<()> {
+        if self.belay.flags.is_empty() {
+            return Ok(());
+        }
+        self.belay.write_chart(&self.chart, "")?;
+        let dry_run = self.belay.upgrade("--dry-run=server", self.deployed.server_side).await?;
+        let ended = dry_run.run().await?;
+        let refusal = alerts(&ended).into_iter().find(|line| line.contains("belay has refused"));
+        let Some(refusal) = refusal else { return Ok(()) };
+
+        for (name, (kind, chart)) in self.chart.clone() {
+            if !refusal.contains(&format!("/{name}: ")) {
+                continue;
+            }
+            let running = live.get(&name).and_then(|object| object.1).context("nothing runs")?;
+            let is_usual = self.deployed.chart.get(&name) == Some(&(kind, chart))
+                && kind.is_followed()
+                && chart < Some(running)
+                && !self.has_failed;
+            ensure!(chart != Some(running) && !is_usual, "{name} is refused: {refusal}");
+            self.set(&name, kind, running);
+        }
+        Ok(())
+    }
+
     /// Without the post-renderer, Helm tries to put the chart's image into the Jobs that `belay`
     /// gave another, and fails because a Job cannot change. Nothing can prevent that.
     async fn delete_edited_jobs(&self, (in_plain, live): &(Objects, Objects)) -> Result<()> {
@@ -534,6 +564,8 @@ impl Comparison {
         ensure!(!worked[0] || is_announced, "a silent failure: {}", ended.stderr);
         // Recover with the upgrade that the warning recommends, so that the histories can continue.
         let server_side = self.deployed.server_side;
+        self.has_failed = true;
+        self.name_running_versions(&self.belay.live().await?).await?;
         for side in [&self.plain, &self.belay] {
             side.write_chart(&self.chart, "")?;
             let force = server_side.then_some("--force-conflicts");

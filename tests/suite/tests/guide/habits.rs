@@ -1,0 +1,38 @@
+//! A team that has read no manual keeps its habits. Belay refuses each one that would run the wrong
+//! version or skip its migration, and the printed way leads on.
+
+use anyhow::{Context as _, Result};
+use belay_suite::{guide::bed::Bed, helms::Major};
+use belay_testkit::cluster::{Options, PrivateCluster};
+use rstest::rstest;
+
+use super::stories::read;
+
+const INSTALLATION: &str = r#"```console
+$ helm upgrade --install belay "$CHART" -n belay-system --create-namespace --wait
+```"#;
+
+async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
+    let text = read(&["habits/chart", &format!("habits/{name}")])?;
+    let suffix = if major == Major::Three { "-3" } else { "-4" };
+    let played = bed.play_with(name, &text, major, suffix).await;
+    played.map(drop).with_context(|| format!("{name}{suffix}\n{}", bed.trouble()))
+}
+
+#[tokio::test]
+async fn with_default_settings_no_habit_starts_a_wrong_version() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::empty(private.cluster).await?;
+    bed.play_with("installation", INSTALLATION, Major::Four, "").await?;
+
+    tokio::try_join!(play(&bed, "helm", Major::Three), play(&bed, "helm", Major::Four))?;
+    Ok(())
+}
+
+#[rstest]
+#[tokio::test]
+async fn each_refusal_has_a_way_through(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
+    play(Bed::installed().await?, "ways", major).await
+}
