@@ -16,8 +16,8 @@ use crate::{
     story::{
         ALL, Chart, DEFAULT,
         Step::{
-            self, Apply, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Refuses, Server,
-            Silent, Upgrade, Warns,
+            self, Apply, Client, Conflicts, Earlier, Fails, Hooked, Kubectl, Paste, Plain, Refuses,
+            Server, Silent, Upgrade, Warns,
         },
         tell,
     },

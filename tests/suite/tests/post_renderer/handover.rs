@@ -109,13 +109,13 @@ async fn a_replacement_waits_until_the_controller_has_answered(
         Answer::whole("200 OK", &headers, workload.to_string())
     })
     .await?;
-    let followed = "  name: web\n  annotations: {belay.dev/repo: acme/web}\n";
+    let followed = "  annotations:\n    belay.dev/repo: acme/web\n";
     let belay = Belay::in_upgrade()
         .await?
         .args(["--server-side=false", flag, "-n", "shop", "--kube-apiserver", &server.url()])
         .env("BELAY_TIMEOUT", "50s");
 
-    let ended = belay.input(marked_manifest().replace("  name: web\n", followed)).run().await?;
+    let ended = belay.input(marked_manifest().replace("  annotations:\n", followed)).run().await?;
 
     ended.passed();
     let heads = server.heads();
