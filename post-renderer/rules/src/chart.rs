@@ -48,6 +48,8 @@ pub struct ChartWorkload {
     pub containers: Vec<LiveContainer>,
     /// The images that its containers name in a command, an argument or a variable.
     pub argument_images: Vec<String>,
+    /// Whether the operator is known to have updated the live workload.
+    pub is_updated: bool,
 }
 
 impl ChartWorkload {
@@ -79,6 +81,7 @@ impl ChartWorkload {
             settings: collect_settings(object, template_path, prefix),
             containers: containers.collect(),
             argument_images: images_in_arguments(object),
+            is_updated: false,
         })
     }
 

@@ -369,8 +369,10 @@ impl<'a> Chart<'a> {
              the application's workloads{place}. If that source does release this image, give only \
              this workload {line}"
         );
-        // A tag pattern selects one of several products, each with versions of its own.
+        // A tag pattern selects one of several products, each with versions of its own. And two
+        // images of one source differ too, once only one of them has been rolled back.
         let is_refused = workload.is_followable()
+            && !workload.is_updated
             && workload.setting(AnnotationKey::Mode) != Some(Mode::Observe.as_str())
             && workload.setting(AnnotationKey::TagPattern).is_none();
         Some(Hint { is_refused, ..Hint::new(Topic::OtherProduct, workload, problem, fix) })

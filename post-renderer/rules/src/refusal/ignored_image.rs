@@ -68,7 +68,7 @@ fn find_request(image: &KeptImage) -> Option<Request> {
     if names_image(chart, &image.live) {
         return None;
     }
-    // This needs no change, so that a retry is refused too.
+    // This needs no change, because an earlier upgrade may have left the tag in the values.
     if image.is_behind_chart() && is_untried {
         return Some(Request::Higher);
     }
@@ -116,7 +116,10 @@ fn describe(image: &KeptImage, request: Request, how_to_run: &str, settings: &Se
         format!("To keep what runs, {}", how_to_name_running(running, namespace, settings));
     let fix = match (request, &image.target) {
         (Request::Move, _) => image.how_to_move(settings.applier),
-        (Request::Higher, _) => format!("{how_to_run}. {how_to_keep}"),
+        // If Helm has deployed that tag before, it has failed and was rolled back.
+        (Request::Higher, _) if image.change != ChartChange::No => {
+            format!("{how_to_run}. {how_to_keep}")
+        }
         (Request::AfterFailure, Some(target)) => format!(
             "To go back to the last healthy version, run `{}`, and {} again. To run the {source}'s \
              image instead, {}",
@@ -129,7 +132,7 @@ fn describe(image: &KeptImage, request: Request, how_to_run: &str, settings: &Se
             settings.applier.accept_advice(settings.has_several_images.then_some(&image.name)),
         ),
         // Whoever has only dropped a `--set` of the tag must not accept an old image.
-        (Request::Other | Request::AfterFailure, _) => format!("{how_to_keep}. {how_to_run}"),
+        _ => format!("{how_to_keep}. {how_to_run}"),
     };
     Refusal { object: image.workload_name(), problem, fix }
 }

@@ -61,7 +61,7 @@ fn first_ways(refusals: impl IntoIterator<Item = Refusal>) -> Vec<String> {
 
 #[rstest]
 #[case::a_higher_tag("4.0 4.5 4.2", Untried, Some("kubectl release deploy web 4.5 -n shop"))]
-#[case::its_retry("4.5 4.5 4.2", Untried, Some("kubectl release deploy web 4.5 -n shop"))]
+#[case::unchanged_but_never_healthy("4.5 4.5 4.2", Untried, Some(KEEP))]
 #[case::without_a_record("? 4.5 4.2", Untried, Some("kubectl release deploy web 4.5 -n shop"))]
 #[case::a_revert("4.2 4.1 4.2", Healthy, Some(KEEP))]
 #[case::a_dropped_set("4.2 4.0 4.2#1", Untried, Some(KEEP))]
@@ -230,6 +230,22 @@ fn only_an_earlier_image_is_a_downgrade(
     let found = Downgrade::find(&image(chart), &image(running), &Order::default()).is_some();
 
     assert_eq!(found, expected);
+}
+
+#[test]
+fn an_image_that_the_source_has_updated_may_have_another_version() {
+    let mut workloads = workloads(
+        "Deployment web @repo=acme/till app=:4.0; Deployment ui @repo=acme/till c=ui:4.1",
+    );
+    let prefix = AnnotationPrefix::default();
+    let count = |workloads: &[ChartWorkload]| {
+        let chart = Chart { workloads, prefix: &prefix, release: None, applier: Applier::Helm };
+        chart.refuse_settings().len()
+    };
+
+    assert_eq!(count(&workloads), 1);
+    workloads[1].is_updated = true;
+    assert_eq!(count(&workloads), 0);
 }
 
 #[rstest]

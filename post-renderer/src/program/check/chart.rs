@@ -120,6 +120,7 @@ fn from_scanned(workload: &read::Workload<'_>, prefix: &AnnotationPrefix) -> Cha
         settings,
         containers: containers.collect(),
         argument_images: Vec::new(),
+        is_updated: workload.is_updated(),
     }
 }
 

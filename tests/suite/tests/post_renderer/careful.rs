@@ -81,7 +81,7 @@ const CHANGES: [([&str; 3], &str); 12] = [
     (["...", "...", "..."], "--set=stopped=true --force-conflicts"),
     (["...", "...", "..."], "--set=removed=cache"),
     (["..x", "...", "..x"], "--set=waits=true"),
-    ([".xx", "...", ".xx"], "--set=unfollowed=true --force-conflicts"),
+    (["...", "...", "..x"], "--set=unfollowed=true --force-conflicts"),
     ([".xx", "...", ".xx"], "--server-side=false"),
     ([".xx", "...", ".xx"], "--server-side=false --force-replace"),
 ];

@@ -49,6 +49,7 @@ fn is_same_workload(workload: &ChartWorkload, live: &LiveWorkload) -> bool {
 }
 
 fn add_live_state(workload: &mut ChartWorkload, live: &LiveWorkload, prefix: &AnnotationPrefix) {
+    workload.is_updated = live.annotation(prefix, AnnotationKey::Release).is_some();
     for key in AnnotationKey::of_workloads() {
         if let Some(value) = live.annotation(prefix, key) {
             workload.settings.insert(key.as_str().to_owned(), value.to_owned());

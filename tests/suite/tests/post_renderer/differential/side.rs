@@ -147,7 +147,7 @@ impl Kind {
         };
 
         let mut metadata = json!({ "name": name, "labels": { "kind": format!("{self:?}") } });
-        let annotations = json!({ "belay.dev/repo": "acme/app" });
+        let annotations = json!({ "belay.dev/repo": format!("acme/{name}") });
         if self == Self::PodImage {
             content["template"]["metadata"]["annotations"] = annotations;
         } else if self.is_followed() {
