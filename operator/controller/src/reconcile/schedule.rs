@@ -142,7 +142,8 @@ impl Operator {
         let Some(mut check) = build_image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
         // A target that follows a registry always uses the date and the details of an image.
-        check.needs_details = plan.reads_build_dates || key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
+        check.needs_details = plan.reads_build_dates
+            || key.target().is_some_and(|target| self.tag_poller.is_followed_by(target));
         self.memory.with(key, |state| self.drop_old_answers(&mut state.image_checks, image));
 
         let read = move |operator: Arc<Self>, _| async move {

@@ -173,7 +173,8 @@ fn judge_all(
             && candidate.mismatch.is_none()
             && gates.context.allowed != Some(tag)
         {
-            let message = format!("it is below {higher}, whose image is older than the running one");
+            let message =
+                format!("it is below {higher}, whose image is older than the running one");
             refusals.push(Some(GateRefusal::new(Gate::Lower, message)));
             continue;
         }

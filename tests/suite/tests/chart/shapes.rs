@@ -18,6 +18,13 @@ impl Story {
         Ok(lines.collect::<Vec<_>>().join("\n"))
     }
 
+    /// Returns `belay`'s refusal of an upgrade.
+    async fn is_refused(&self, flags: &str) -> Result<String> {
+        let ended = self.helm(&format!("upgrade web CHART BELAY --reuse-values {flags}")).await?;
+        let refusal = ended.stderr.lines().find(|line| line.contains("belay has refused"));
+        refusal.map(str::to_owned).with_context(|| format!("{ended:?}"))
+    }
+
     /// Waits until an object's containers have these tags, init containers first.
     async fn has(&self, object: &str, tags: &str) -> Result<()> {
         let paths = "{.spec..initContainers[*].image}{'\\t'}{.spec..containers[*].image}";
@@ -75,9 +82,10 @@ async fn the_containers_of_one_image_move_together(
     story.moves_to("1.0.3", "1.0.3 2 1.0.3").await?;
 
     story.bed.push("2.0.0").await?;
-    ensure!(story.upgrade("--set=tag=2.0.0").await?.contains(ACCEPT));
+    ensure!(story.is_refused("--set=tag=2.0.0").await?.contains(ACCEPT));
     story.has("deploy/web", "1.0.3 2 1.0.3").await?;
-    ensure!(story.upgrade(&format!("{STRICT} {ACCEPT}")).await?.contains("is accepted"));
+    let accepted = story.upgrade(&format!("{STRICT} {ACCEPT} --set=tag=2.0.0")).await?;
+    ensure!(accepted.contains("is accepted"), "{accepted}");
     story.is_healthy_on("2.0.0", "2.0.0 2 2.0.0").await?;
     ensure!(story.plugin("history web").await?.contains("helm (accepted)"));
 
@@ -106,15 +114,14 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
 
     story.bed.push("1.1.0").await?;
     story.bed.wait("the offer", || release(&story.bed, "web", "1.1.0")).await?;
-    let said = story.upgrade("--set=tag=1.1.0").await?;
-    story.has("job/db-migrate-hook", if way == Way::Helm3 { "1.1.0" } else { "1.0.1" }).await?;
-    ensure!(
-        said.contains("db-migrate-hook") && said.contains("but Deployment worker gets"),
-        "{said}"
-    );
+    let refusal = story.is_refused("--set=tag=1.1.0").await?;
+    let said = story.upgrade("").await?;
+    story.has("job/db-migrate-hook", if way == Way::Helm3 { "1.0.0" } else { "1.0.1" }).await?;
+    ensure!(said.contains("but Deployment worker gets"), "{said}");
 
-    let quoted = || said.split('`').skip(1).step_by(2);
-    let lines: Vec<_> = quoted().filter(|line| line.starts_with("belay.dev/")).collect();
+    // The hint about the hook offers `hooks: skip` only as a choice.
+    let is_needed = |line: &&str| line.starts_with("belay.dev/") && !line.contains("/hooks");
+    let lines: Vec<_> = said.split('`').filter(is_needed).collect();
     let values = tempfile::NamedTempFile::new()?;
     let group = lines.first().context("no line of values")?;
     let all = lines.join("\n  ");
@@ -123,9 +130,9 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     story.has("deploy/worker", "1.0.1").await?;
 
     // An approval would start 1.1.0 without its migration.
-    ensure!(!said.contains("kubectl release approve"), "{said}");
-    let option = quoted().find(|word| word.starts_with("--")).context("no option")?;
-    story.upgrade(option).await?;
+    ensure!(!refusal.contains("kubectl release approve"), "{refusal}");
+    let option = refusal.split('`').nth(1).context("no option")?;
+    story.upgrade(&format!("{option} --set=tag=1.1.0")).await?;
     story.has("job/db-migrate-hook", "1.1.0").await?;
     story.is_healthy_on("1.1.0", "1.1.0 1 1.1.0").await?;
     story.has("deploy/worker", "1.1.0").await?;
@@ -190,12 +197,13 @@ async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) ->
     publish("1.1.0").await?;
     gated(&story.bed, "web", "1.1.0", Gate::Approval).await?;
     gated(&story.bed, "files", "1.1.0", Gate::Approval).await?;
-    let advice = story.upgrade("--set=tag=1.1.0").await?;
-    ensure!(advice.lines().count() == 1 && !advice.contains(ACCEPT), "{advice}");
+    let advice = story.is_refused("--set=tag=1.1.0").await?;
+    ensure!(!advice.contains("Also: ") && !advice.contains(ACCEPT), "{advice}");
     let command = advice.split('`').find_map(|text| text.strip_prefix("kubectl release "));
     let (command, _place) = command.and_then(|text| text.split_once(" -n ")).context("no step")?;
     story.plugin(&format!("{command} --yes")).await?;
-    all_run("1.1.0").await
+    all_run("1.1.0").await?;
+    story.upgrade("--set=tag=1.1.0").await.map(drop)
 }
 
 #[rstest]
