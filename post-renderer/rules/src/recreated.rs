@@ -12,15 +12,20 @@ use belay_api::{
     reasons::ActiveReason,
     release::ReleaseStatus,
 };
-use belay_workload::{image::is_writable, order::Order, release::has_lost_availability};
+use belay_workload::{
+    image::is_writable,
+    order::Order,
+    release::{has_lost_availability, tag},
+};
 
 use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
-/// those of its target.
+/// those of its target, and `of_group` those of the other members of its group.
 pub fn decide(
     question: &ImageQuestion<'_>,
     releases: &[Release],
+    of_group: &[&Release],
     order: &Order,
     prefix: &AnnotationPrefix,
 ) -> Option<ImageVerdict> {
@@ -32,9 +37,10 @@ pub fn decide(
     })?;
 
     let status = last.status.as_ref()?;
-    let mut annotations = last.metadata.annotations.iter().flatten();
-    let is_blocked = annotations.any(|(key, _)| *key == prefix.key(AnnotationKey::Blocked));
-    if is_blocked || !last_run_worked(status) {
+    let mut same_version = of_group.iter().filter(|other| tag(other) == tag(last));
+    let has_failed_anywhere =
+        has_failed(last, prefix) || same_version.any(|other| has_failed(other, prefix));
+    if has_failed_anywhere || !last_run_counts(status) {
         return None;
     }
 
@@ -56,14 +62,20 @@ fn is_newer_version(image: &str, chart_image: &str, order: &Order) -> bool {
         && is_higher(order, image, chart_image)
 }
 
-/// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
-fn last_run_worked(status: &ReleaseStatus) -> bool {
-    let Some(run) = status.activations.last() else { return false };
-    let healthy = find(&status.conditions, "Healthy");
-    if healthy.is_some_and(is_false) || has_lost_availability(status) {
-        return false;
+/// Whether a Release is blocked, or its last run has failed or lost its pods.
+fn has_failed(release: &Release, prefix: &AnnotationPrefix) -> bool {
+    let mut annotations = release.metadata.annotations.iter().flatten();
+    if annotations.any(|(key, _)| *key == prefix.key(AnnotationKey::Blocked)) {
+        return true;
     }
 
+    let Some(status) = &release.status else { return false };
+    find(&status.conditions, "Healthy").is_some_and(is_false) || has_lost_availability(status)
+}
+
+/// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
+fn last_run_counts(status: &ReleaseStatus) -> bool {
+    let Some(run) = status.activations.last() else { return false };
     match &run.verdict {
         Some(verdict) => verdict.known() == Some(RunVerdict::Healthy),
         None => find(&status.conditions, "Active")
@@ -83,6 +95,7 @@ mod tests {
     /// `Down:` and the message of a healthy version's `Available=False`.
     fn release(image: &str, minute: u8, state: &str) -> Release {
         let time = format!("2026-03-01T10:{minute:02}:00Z");
+        let version = image.rsplit(':').next();
         let outage = state.strip_prefix("Down:");
         let verdict = match state {
             "Healthy" | "Failed" => state.into(),
@@ -102,7 +115,7 @@ mod tests {
         let release = json!({
             "apiVersion": "belay.dev/v1alpha1", "kind": "Release",
             "metadata": { "name": "till-1", "annotations": annotations },
-            "config": { "targetName": "till", "revisions": [] },
+            "config": { "targetName": "till", "revisions": [{ "name": "application", "id": version }] },
             "status": {
                 "images": [{ "container": "app", "asked": image }],
                 "activations": [{ "ordinal": 1, "startTime": time, "verdict": verdict }],
@@ -110,6 +123,20 @@ mod tests {
             },
         });
         serde_json::from_value(release).unwrap()
+    }
+
+    fn question() -> ImageQuestion<'static> {
+        ImageQuestion {
+            kind: "Deployment",
+            namespace: "shop",
+            name: "till",
+            container: "app",
+            role: Role::Workload,
+            chart_image: Some("till:4.1.0"),
+            has_image: true,
+            chart_annotation: None,
+            live: LiveState::NotFound,
+        }
     }
 
     /// The chart says 4.1.0, and 4.1.5 was healthy before the last Release.
@@ -130,22 +157,31 @@ mod tests {
         #[case] state: &str,
         #[case] is_started: bool,
     ) {
-        let question = ImageQuestion {
-            kind: "Deployment",
-            namespace: "shop",
-            name: "till",
-            container: "app",
-            role: Role::Workload,
-            chart_image: Some("till:4.1.0"),
-            has_image: true,
-            chart_annotation: None,
-            live: LiveState::NotFound,
-        };
         let releases = [release(last_image, 30, state), release("till:4.1.5", 10, "Healthy")];
 
-        let verdict = decide(&question, &releases, &Order::default(), &AnnotationPrefix::default());
+        let verdict =
+            decide(&question(), &releases, &[], &Order::default(), &AnnotationPrefix::default());
 
         let image = verdict.as_ref().and_then(|verdict| verdict.decision.image());
         assert_eq!(image, is_started.then_some(last_image));
+    }
+
+    #[rstest]
+    #[case::healthy("mailer:4.2.0", "Healthy", true)]
+    #[case::blocked("mailer:4.2.0", "Blocked", false)]
+    #[case::unavailable("mailer:4.2.0", "Down: too few pods", false)]
+    #[case::another_version("mailer:4.1.7", "Blocked", true)]
+    fn a_version_that_has_failed_on_another_member_does_not_return(
+        #[case] image: &str,
+        #[case] state: &str,
+        #[case] is_started: bool,
+    ) {
+        let releases = [release("till:4.2.0", 30, "Healthy")];
+        let of_member = release(image, 30, state);
+
+        let prefix = AnnotationPrefix::default();
+        let verdict = decide(&question(), &releases, &[&of_member], &Order::default(), &prefix);
+
+        assert_eq!(verdict.is_some(), is_started);
     }
 }

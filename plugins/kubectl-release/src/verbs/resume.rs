@@ -5,7 +5,7 @@ use std::pin::pin;
 use belay_api::{
     AnnotationPrefix, NextStep, Release,
     annotations::AnnotationKey,
-    target::{CandidateStatus, Gate, StalledReason},
+    target::{CandidateStatus, Gate, StalledReason, TargetStatus},
 };
 use belay_engine::{annotations::annotation, block::Block, history::is_same_tag};
 use clap::Args;
@@ -84,7 +84,7 @@ async fn resume_target(
 ) -> Result<Exit, Error> {
     let parts = SnapshotParts {
         releases: true,
-        member_snapshots: args.allow.is_some(),
+        member_snapshots: true,
         surroundings: true,
         lease: true,
         ..SnapshotParts::default()
@@ -105,7 +105,8 @@ async fn resume_target(
         return report_unchanged(name, &target, &summary, &args.change, session);
     }
 
-    let plan = plan_lines(&target, adoption.as_ref(), allow);
+    let blocking = read_blocking_members(&target, allow, session).await?;
+    let plan = plan_lines(&target, adoption.as_ref(), allow, &blocking);
     // Only taking the image over from a person needs a confirmation.
     let prompt = Prompt::unless(adoption.is_none() || args.yes, REFUSAL);
     if !confirm_plan(plan, prompt, &args.change, session)? {
@@ -118,6 +119,10 @@ async fn resume_target(
     if let Some(tag) = allow {
         if rejected_in_group_by(&target, tag).is_some() {
             target.undo_rejection(tag, dry_run).await?;
+        }
+        for member in &blocking {
+            reset_allow(member, tag, dry_run, session).await?;
+            member.annotate(&[(AnnotationKey::Allow, Some(tag))], dry_run).await?;
         }
         reset_allow(&target, tag, dry_run, session).await?;
         changes.push((AnnotationKey::Allow, Some(tag)));
@@ -137,6 +142,39 @@ async fn resume_target(
     Ok(Exit::Done)
 }
 
+/// The other members of the group that refuse the version themselves. A block is stored on the
+/// member that has failed, and only that member's `allow` overrides it.
+async fn read_blocking_members(
+    target: &Target,
+    allow: Option<&str>,
+    session: &Session<'_>,
+) -> Result<Vec<Target>, Error> {
+    let Some(tag) = allow else { return Ok(Vec::new()) };
+
+    let mut blocking = Vec::new();
+    for member in target.snapshot.require_members()? {
+        let refuses = member.status().is_some_and(|status| refuses_version(status, tag));
+        if refuses && member.name != target.snapshot.name {
+            let cluster = target.cluster.clone();
+            blocking.push(Target::from_snapshot(cluster, member.clone(), session).await?);
+        }
+    }
+    Ok(blocking)
+}
+
+/// Whether a target stops a version at a gate that `allow` opens.
+fn refuses_version(status: &TargetStatus, tag: &str) -> bool {
+    let mut candidates =
+        status.candidates.iter().filter(|candidate| is_same_tag(tag, &candidate.tag));
+    status.blocked.iter().any(|block| is_same_tag(tag, &block.from))
+        || candidates.any(|candidate| {
+            matches!(
+                candidate.known_gate(),
+                Some(Gate::Blocked | Gate::FailedElsewhere | Gate::Pattern)
+            )
+        })
+}
+
 /// Says that there is nothing to resume. That is an error if a freeze still stops the target.
 fn report_unchanged(
     name: &str,
@@ -152,19 +190,28 @@ fn report_unchanged(
     }
 
     session.out.print_note(format!("unchanged: {name} is not held"))?;
-    if let Some(cause) = &summary.stalled {
+    let stall_of_member = target.snapshot.members.iter().find_map(|member| {
+        Some((member.name.as_str(), member, TargetSummary::from_status(member.status()).stalled?))
+    });
+    let own_stall = summary.stalled.clone().map(|cause| ("it", &target.snapshot, cause));
+    if let Some((subject, stalled, cause)) = own_stall.or(stall_of_member) {
         session.out.print_note(format!(
-            "note: it is Stalled ({}): {}",
+            "note: {subject} is Stalled ({}): {}",
             cause.reason_text, cause.message
         ))?;
-        session.out.print_note(format!("hint: {}", target.command(NextStep::Why)))?;
+        session.out.print_note(format!("hint: {}", stalled.command(NextStep::Why)))?;
     }
     print_result(&target.workload, "unchanged", change, session)?;
     Ok(Exit::Done)
 }
 
 /// Describes what `resume` will do.
-fn plan_lines(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>) -> Vec<Line> {
+fn plan_lines(
+    target: &Target,
+    adoption: Option<&Adoption>,
+    allow: Option<&str>,
+    blocking: &[Target],
+) -> Vec<Line> {
     let mut lines = vec![target.heading("Resume"), Line::new()];
     if target.annotation(AnnotationKey::Hold).is_some() {
         lines.push(row("hold", "the hold ends"));
@@ -178,6 +225,11 @@ fn plan_lines(target: &Target, adoption: Option<&Adoption>, allow: Option<&str>)
         let rejection =
             rejected_in_group_by(target, tag).map(|by| format!(", although {by} rejected it"));
         lines.push(row("allows", format!("{tag} once more{}", rejection.unwrap_or_default())));
+        if !blocking.is_empty() {
+            let names: Vec<_> =
+                blocking.iter().map(|member| member.snapshot.name.as_str()).collect();
+            lines.push(row("group", format!("that also holds for {}", names.join(", "))));
+        }
     }
     lines.push(row("next", describe_next_update(target, allow)));
     lines.push(Line::new());

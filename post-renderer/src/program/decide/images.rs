@@ -165,12 +165,22 @@ fn restore_deleted_version(
         return;
     }
 
+    let group = workload.upcoming_annotation(AnnotationKey::Group);
+    let members = run.non_hook_workloads().filter(|other| {
+        group.is_some()
+            && other.upcoming_annotation(AnnotationKey::Group) == group
+            && other.namespace == workload.namespace
+            && other.key != workload.key
+    });
+    let of_group: Vec<_> = members.flat_map(|member| related.releases_of(member)).collect();
+
     for (container, verdict) in workload.scanned.containers.iter().zip(&mut pod.verdicts) {
         let question = workload.question(container);
         if workload.following(container) != Following::No
             && let Some(restored) = recreated::decide(
                 &question,
                 releases,
+                &of_group,
                 &pod.order,
                 &run.context.cli.annotation_prefix,
             )

@@ -133,14 +133,13 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
         && !is_known_to_fail(release)
         && !target.release_of(version).is_some_and(is_known_to_fail)
         && is_wanted(target, release)
-        && !target.is_blocked_in_group(release)
         && group::is_schema_ready(target, version);
     is_good.then_some(release)
 }
 
-/// Whether nobody has blocked, rejected or rolled back from this version.
+/// Whether no member has blocked, rejected or rolled back from this version.
 fn is_wanted(target: &Target<'_>, release: &Release) -> bool {
-    !target.is_blocked(release)
+    !target.is_blocked_in_group(release)
         && !target.is_rejected(tag(release))
         && !group::has_gone_back_from(target, release)
 }
