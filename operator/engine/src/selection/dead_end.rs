@@ -117,6 +117,11 @@ impl Gates<'_> {
     /// Whether the range asks for the releases within a short tag, as `^16` does for `16-alpine`.
     fn is_range_within_tag(&self, running: &Version, shape: &Shape, tags: &[Ranked<'_>]) -> bool {
         let Some(range) = &self.settings.range else { return false };
+        // Such a tag is followed by its next build, as `1-1779828907` is.
+        if shape.suffix.has_build() {
+            return false;
+        }
+
         let major = running.major();
         let minor = running.number(1);
         // Some projects give their releases only two numbers.

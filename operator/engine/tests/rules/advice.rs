@@ -422,3 +422,12 @@ fn the_newest_release_in_another_form_is_named(
 
     assert_eq!(select(&settings, &context).newer_in_other_form.as_deref(), expected);
 }
+
+#[test]
+fn a_tag_with_one_number_and_a_build_is_no_dead_end() {
+    let mut story = Story::new(Registry, "range=^1", "1-1700000000");
+
+    let newest = story.publish("1-1700086400");
+
+    assert_eq!((story.case.live(), story.message()), (image(&newest), String::new()));
+}
