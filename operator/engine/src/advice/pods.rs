@@ -11,6 +11,11 @@ use crate::judge::{ContainerFailure, PodCause, Problem};
 
 const CHECK_MEMORY: NextStep =
     NextStep::Advice("check the container's memory limit, and how much memory it needs");
+const CHECK_EVICTION: NextStep =
+    NextStep::Advice("check the pod's requests and limits, and the node that has ended it");
+const CHECK_NODE: NextStep = NextStep::Advice(
+    "check that node; if it is off for good, delete it, so that Kubernetes replaces its pods",
+);
 
 /// The step that belongs to a cause. A crash or an unready pod has none, because only the log can
 /// say what helps.
@@ -22,6 +27,8 @@ pub fn step_for_pods(cause: &PodCause, namespace: &str) -> Option<Suggestion> {
         PodCause::NotCreated { is_quota: false, .. } => first_step(HealthyReason::AdmissionDenied),
         PodCause::NotStarted { .. } => first_step(ContainersStartedReason::EnvironmentNotReady),
         PodCause::OnlyEndedPods { pods } => return Some(delete_pods(pods, namespace)),
+        PodCause::Ended { .. } => Some(CHECK_EVICTION),
+        PodCause::NodeLost { .. } => Some(CHECK_NODE),
         PodCause::NotReady { .. } | PodCause::OldPodStopping { .. } | PodCause::NoPod => None,
     };
     step.map(Suggestion::from)

@@ -7,7 +7,7 @@
 use belay_api::{
     NamedValue as _, NextStep, Release,
     conditions::{find, is_true},
-    reasons::{AtFaultReason, BlockedReason, TargetReadyReason},
+    reasons::{BlockedReason, TargetReadyReason},
     target::{Attention, CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
 
@@ -22,6 +22,11 @@ use crate::{
     history::{activations, changed_by, excuse, is_proven, reason, tag, was_piped_since},
     notes::{has_note, lacks_permission, proxy_refuses_password},
 };
+
+const CHANGE_OTHER_CONTAINER: NextStep = NextStep::Advice(
+    "change the image or the settings of the container that fails; Belay leaves that container \
+     alone, so a new release cannot help",
+);
 
 /// What the next steps for one target depend on.
 #[derive(Debug, Clone, Copy)]
@@ -168,7 +173,7 @@ impl Adviser<'_> {
         if !has_failed || !has_note(&self.status.conditions, Note::OtherContainerFails) {
             return None;
         }
-        AtFaultReason::OtherContainerFailed.steps().first().copied()
+        Some(CHANGE_OTHER_CONTAINER)
     }
 
     fn lifts_a_block(&self, step: &Suggestion) -> bool {

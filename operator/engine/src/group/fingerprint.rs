@@ -143,6 +143,10 @@ impl Hashers {
         stall.map(|stall| &stall.reason).hash(&mut self.facts);
         stall.map(|stall| &stall.message).hash(&mut self.wording);
 
+        let problem = peer.pod_problem();
+        problem.map(|(rank, _)| rank).hash(&mut self.facts);
+        problem.map(|(_, message)| message).hash(&mut self.wording);
+
         // The other members quote this condition only for a failed write or a migration.
         let progress = find(&status.conditions, "Progressing");
         let quoted = progress.filter(|progress| has_failed_write || progress.reason == "Migrating");

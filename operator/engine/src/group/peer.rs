@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use belay_api::{
-    AnnotationPrefix, Release, Rollback, annotations::AnnotationKey, reasons::ActiveReason,
-    target::TargetStatus,
+    AnnotationPrefix, NamedValue as _, Release, Rollback,
+    annotations::AnnotationKey,
+    conditions::find_true,
+    reasons::ActiveReason,
+    target::{Note, TargetStatus},
 };
 use serde::{Deserialize, Serialize};
 
@@ -84,6 +87,15 @@ impl Peer {
             || (is_current
                 && (has_annotation(AnnotationKey::Migration)
                     || has_annotation(AnnotationKey::Approved)))
+    }
+
+    /// What its status says is wrong with its pods, and a rank that is lowest for the worst.
+    pub(crate) fn pod_problem(&self) -> Option<(usize, &str)> {
+        let conditions = &self.status.as_ref()?.conditions;
+        let find = |note: Note| find_true(conditions, note.as_str());
+        let mut notes = [Note::Outage, Note::CrashLoop, Note::PodProblem].into_iter().enumerate();
+        let (rank, worst) = notes.find_map(|(rank, note)| Some((rank, find(note)?)))?;
+        Some((rank, &worst.message))
     }
 
     pub(crate) fn summary(&self, settings: &Settings) -> &MemberSummary {

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use super::{
     ContainerFacts, EXITS_WITH_0, KindFacts, PodFacts, Problem, RolloutFacts, TroubleKind,
     health::{self, REPEATED_RESTARTS},
+    lost,
     pods::{self, MAX_MESSAGE},
 };
 use crate::annotations::ContainerName;
@@ -32,6 +33,10 @@ pub enum PodCause {
     /// A `Recreate` Deployment has only these pods left, which have all ended. Its controller may
     /// then create no new pod until its deadline (kubernetes/kubernetes#106410).
     OnlyEndedPods { pods: Vec<String> },
+    /// A kubelet has evicted, rejected or otherwise ended a pod. `message` is its words.
+    Ended { pod: String, is_evicted: bool, message: String },
+    /// A pod's node has stopped reporting.
+    NodeLost { pod: String, node: String },
     /// A pod runs, but is not ready.
     NotReady { pod: String, container: Option<ContainerName> },
     /// No followed container of a pod has run yet, and the kubelet reports no error.
@@ -47,8 +52,11 @@ pub enum PodCause {
 pub struct ContainerCause {
     pub pod: String,
     pub container: ContainerName,
-    /// Whether Belay sets its image. If not, no followed container fails in any pod.
+    /// Whether Belay sets its image. If not, no followed container crashes or cannot start.
     pub is_followed: bool,
+    /// If it is not followed: a followed container of that pod which runs, but is not ready. Either
+    /// may be the reason for the other's trouble.
+    pub unready: Option<ContainerName>,
     pub failure: ContainerFailure,
 }
 
@@ -91,6 +99,8 @@ pub fn find_cause(
     let cause = failing(&new_pods)
         .or_else(|| why_not_created(facts))
         .or_else(|| find_unschedulable(&new_pods))
+        .or_else(|| only_ended_pods(facts).map(|pods| PodCause::OnlyEndedPods { pods }))
+        .or_else(|| lost::find_loss(facts, all_pods, now))
         .or_else(|| find_unready(&new_pods, followed));
     if cause.is_some() {
         return cause;
@@ -108,11 +118,7 @@ pub fn find_cause(
     let mut old_pods: Vec<_> =
         all_pods.iter().filter(|pod| !pod.deleting && !pod.disrupted).collect();
     old_pods.sort_by_key(|pod| &pod.name);
-    only_ended_pods(facts)
-        .map(|pods| PodCause::OnlyEndedPods { pods })
-        .or(stopping)
-        .or_else(|| failing(&old_pods))
-        .or(Some(PodCause::NoPod))
+    stopping.or_else(|| failing(&old_pods)).or(Some(PodCause::NoPod))
 }
 
 /// The names of a `Recreate` Deployment's pods, if it should have pods and all of them have ended.
@@ -143,16 +149,19 @@ fn find_failing_container(
     for pod in pods {
         for container in &pod.containers {
             let Some(failure) = failure_of(container, min_uptime, now) else { continue };
+            let is_followed = followed.contains(&container.name);
             causes.push(ContainerCause {
                 pod: pod.name.clone(),
                 container: container.name.clone(),
-                is_followed: followed.contains(&container.name),
+                is_followed,
+                unready: pods::unready_followed(pod, followed).filter(|_| !is_followed).cloned(),
                 failure,
             });
         }
     }
 
-    let first = causes.into_iter().min_by_key(|cause| !cause.is_followed)?;
+    let first =
+        causes.into_iter().min_by_key(|cause| (!cause.is_followed, cause.unready.is_none()))?;
     Some(PodCause::Container(first))
 }
 
@@ -216,7 +225,9 @@ impl PodCause {
             Self::Container(_)
             | Self::Unschedulable { .. }
             | Self::NotCreated { .. }
-            | Self::OnlyEndedPods { .. } => true,
+            | Self::OnlyEndedPods { .. }
+            | Self::Ended { .. }
+            | Self::NodeLost { .. } => true,
             Self::NotReady { .. }
             | Self::NotStarted { .. }
             | Self::OldPodStopping { .. }
@@ -247,7 +258,9 @@ impl PodCause {
                 };
                 has(&format!(" {container} ")) && has(words)
             }
-            Self::Unschedulable { message, .. } | Self::NotCreated { message, .. } => has(message),
+            Self::Unschedulable { message, .. }
+            | Self::NotCreated { message, .. }
+            | Self::Ended { message, .. } => has(message),
             Self::NotStarted { waits_for, .. } => has(waits_for),
             _ => has(&self.to_string()),
         }
@@ -255,11 +268,19 @@ impl PodCause {
 
     /// Whether only a container fails that Belay does not update.
     pub fn is_in_other_container(&self) -> bool {
-        self.container().is_some_and(|cause| !cause.is_followed)
+        self.container().is_some_and(|cause| !cause.is_followed && cause.unready.is_none())
     }
 }
 
 impl ContainerCause {
+    /// Puts the followed container that is unready, if there is one, before a text about this one.
+    pub fn with_unready(&self, text: String) -> String {
+        match &self.unready {
+            Some(unready) => format!("{}; {text}", pods::describe_unready(&self.pod, unready)),
+            None => text,
+        }
+    }
+
     /// Describes a crash with the status that `kubectl get pods` shows, as a rollout's verdict does.
     pub(crate) fn describe_crash(&self) -> Option<String> {
         let details = match &self.failure {
@@ -268,15 +289,15 @@ impl ContainerCause {
             ContainerFailure::CannotStart { .. } => return None,
         };
         let text = format!("pod {} {} CrashLoopBackOff", self.pod, self.container);
-        Some(pods::with_details(&text, details))
+        Some(self.with_unready(pods::with_details(&text, details)))
     }
 }
 
 impl fmt::Display for PodCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Container(ContainerCause { pod, container, failure, .. }) => {
-                write!(f, "pod {pod} {container} {failure}")
+            Self::Container(cause @ ContainerCause { pod, container, failure, .. }) => {
+                f.write_str(&cause.with_unready(format!("pod {pod} {container} {failure}")))
             }
             Self::Unschedulable { pod, message } => write!(f, "pod {pod}: {message}"),
             Self::NotCreated { message, .. } => f.write_str(message),
@@ -287,8 +308,15 @@ impl fmt::Display for PodCause {
                     _ => write!(f, "{} pods that have ended", pods.len()),
                 }
             }
+            Self::Ended { pod, is_evicted, message } => {
+                let what = if *is_evicted { "was evicted" } else { "has ended" };
+                f.write_str(&pods::with_details(&format!("pod {pod} {what}"), message))
+            }
+            Self::NodeLost { pod, node } => {
+                write!(f, "the node {node} of pod {pod} has stopped reporting")
+            }
             Self::NotReady { pod, container: Some(container) } => {
-                write!(f, "pod {pod} {container} is running but not ready")
+                f.write_str(&pods::describe_unready(pod, container))
             }
             Self::NotReady { pod, container: None } => write!(f, "pod {pod} is not ready"),
             Self::NotStarted { pod, waits_for } => {

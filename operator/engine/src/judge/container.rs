@@ -24,7 +24,8 @@ pub enum Problem {
     Config,
     /// Its image has no command or an unknown user, or violates `runAsNonRoot`.
     ImageCannotRun,
-    /// The node's container runtime is overloaded or out of disk.
+    /// The node's container runtime is overloaded or out of disk, or the kubelet gives a reason
+    /// that Belay does not know.
     Runtime,
     /// It exits or cannot be started.
     Crash,
@@ -39,7 +40,7 @@ pub struct ProblemSummary<'a> {
 
 impl ContainerFacts {
     /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`. All
-    /// three count as a crash until the container is ready.
+    /// three count as a crash until the container has been ready.
     pub fn problem(&self) -> Option<Problem> {
         let problem = match self.waiting.as_deref() {
             Some("InvalidImageName") => Problem::InvalidImageName,
@@ -57,12 +58,17 @@ impl ContainerFacts {
             }
             Some("CreateContainerError") => Problem::ImageCannotRun,
             Some("CrashLoopBackOff" | "RunContainerError" | "PostStartHookError") => Problem::Crash,
-            None if !self.ready && !self.has_completed() && self.has_stopped_before() => {
-                Problem::Crash
-            }
-            Some(_) | None => return None,
+            // Every container waits for these reasons while it starts.
+            Some("ContainerCreating" | "PodInitializing" | "") => return None,
+            Some(_) => Problem::Runtime,
+            None if self.is_unready_since_exit() => Problem::Crash,
+            None => return None,
         };
         Some(problem)
+    }
+
+    fn is_unready_since_exit(&self) -> bool {
+        self.has_stopped_before() && !self.ready && !self.has_recovered && !self.has_completed()
     }
 
     fn message_mentions(&self, phrases: &[&str]) -> bool {

@@ -80,6 +80,12 @@ impl RolloutFacts {
         self.recreates || all_may_be_unavailable
     }
 
+    /// Whether `availability` says when a shortage began. Otherwise its time moves with each pod
+    /// that is replaced.
+    pub(crate) fn dates_shortage(&self) -> bool {
+        self.kind == KindFacts::Deployment && self.max_unavailable < self.desired_replicas
+    }
+
     /// How long a Ready pod takes to become available, during which the rollout shows no progress.
     /// Only a StatefulSet needs this extra time: Kubernetes requires a Deployment's deadline to
     /// exceed its `minReadySeconds`.
@@ -186,6 +192,9 @@ pub struct PodFacts {
     /// Whether it has ended, is being evicted or preempted, or has lost its node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disrupted: bool,
+    /// The name of its node, if that has stopped reporting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_node: Option<String>,
     /// Why a kubelet has ended or rejected it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<PodEnd>,
@@ -207,6 +216,8 @@ pub struct PodFacts {
 pub struct PodEnd {
     /// Whether its own limit or its init container was the cause, and not its node.
     pub is_own_fault: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_evicted: bool,
     /// The kubelet's words.
     pub message: String,
 }
@@ -219,6 +230,12 @@ impl PodFacts {
             image.hash(&mut hasher);
         }
         hasher.finish()
+    }
+
+    /// When it stopped being Ready, if it has been and is not now. A kubelet dates the first
+    /// `Ready=False` from the moment when it accepts the pod, so that is no loss.
+    pub(super) fn lost_readiness_at(&self) -> Option<Timestamp> {
+        self.ready_changed.filter(|_| !self.ready && self.ready_changed > self.started)
     }
 }
 
@@ -252,6 +269,9 @@ pub struct ContainerFacts {
     /// Its last exit. The kubelet sometimes reports none after a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<Exit>,
+    /// Whether its pod has been Ready since that exit, so that the exit explains nothing now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_recovered: bool,
     /// Whether a liveness or startup probe can stop it.
     #[serde(default)]
     pub has_liveness_probe: bool,

@@ -1,11 +1,10 @@
-//! Describes pods outside the judgement of a rollout: whether they crash, are only starting, or
-//! cannot run at all.
+//! Describes pods outside the judgement of a rollout: whether they crash, or cannot run at all.
 
 use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ContainerFacts, EXITS_WITH_0, PodFacts, Problem, pods};
-use crate::{annotations::ContainerName, time};
+use crate::{annotations::ContainerName, settings::Timings, time};
 
 /// The restarts after which a container counts as crashing. One restart is common while a pod
 /// starts, for example before its sidecar listens.
@@ -103,42 +102,22 @@ pub(super) fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Opt
     Some(time::after_signed(started, twice_last_uptime.max(time::signed(min_uptime))))
 }
 
+/// Whether a container has got over its last exit, if its pod was Ready until `ready_until`.
+pub(super) fn has_recovered(container: &ContainerFacts, ready_until: Timestamp) -> bool {
+    let recovered_at = match container.restarts {
+        ..=0 => None,
+        // The kubelet may report the restart and the loss of readiness together.
+        1 => container.started.map(|started| time::after_signed(started, IMMEDIATE_RESTART)),
+        // In a crash loop, a container may be Ready for a while after each restart.
+        _ => stable_at(container, Timings::default().early_failure_after),
+    };
+    recovered_at.is_some_and(|recovered_at| recovered_at < ready_until)
+}
+
 /// How long the container ran before its last exit.
 fn last_uptime(container: &ContainerFacts) -> Option<SignedDuration> {
     let exit = container.exit.as_ref()?;
     Some(time::between(exit.started?, exit.finished?))
-}
-
-/// If pods are missing only because they are starting, the time at which the first is overdue.
-/// `served` is a time at which the workload was available. An older pod is starting only if it has
-/// not lost its readiness since, as after a scale-up during the bake.
-pub(crate) fn starting_until(
-    observed: &[PodFacts],
-    desired_replicas: i32,
-    served: Timestamp,
-    deadline: Duration,
-) -> Option<Timestamp> {
-    let new_pods = pods::new_pods(observed);
-    let unready = new_pods.clone().filter(|pod| !pod.ready);
-    if unready.clone().any(pods::is_broken) {
-        return None;
-    }
-
-    if let Some(oldest) = unready.min_by_key(|pod| pod.created) {
-        let is_starting = oldest.created >= served || !has_lost_readiness(oldest, served);
-        return is_starting.then(|| time::after(oldest.created, deadline));
-    }
-
-    // All are Ready, so the newest waits for `minReadySeconds` or for the workload's controller.
-    let all_exist = new_pods.clone().count() >= desired_replicas.try_into().unwrap_or_default();
-    let newest = new_pods.max_by_key(|pod| pod.created)?;
-    (all_exist || newest.created >= served).then(|| time::after(newest.created, deadline))
-}
-
-/// Whether an unready pod was Ready at `since` or later. A kubelet dates the first `Ready=False`
-/// from the moment when it accepts the pod, so that is no loss.
-fn has_lost_readiness(pod: &PodFacts, since: Timestamp) -> bool {
-    pod.ready_changed >= Some(since) && pod.ready_changed > pod.started
 }
 
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.

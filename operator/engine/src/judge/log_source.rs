@@ -55,7 +55,9 @@ fn symptom(container: &ContainerFacts, limits: &RolloutLimits, now: Timestamp) -
     // A run that has lasted much longer than the one before has a problem of its own, if any.
     let has_crashed = if container.running {
         let stable = health::stable_at(container, limits.early_failure_after);
-        container.restarts > 0 && stable.is_none_or(|stable| now < stable)
+        container.restarts > 0
+            && !container.has_recovered
+            && stable.is_none_or(|stable| now < stable)
     } else {
         container.problem() == Some(Problem::Crash)
     };

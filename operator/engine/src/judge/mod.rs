@@ -10,10 +10,13 @@ mod container;
 mod facts;
 pub(crate) mod health;
 pub(crate) mod log_source;
+mod lost;
 mod pod_facts;
 pub(crate) mod pods;
+mod refusal;
 mod rollout;
 mod sample;
+mod shortage;
 mod stuck;
 
 use belay_api::{
@@ -37,7 +40,7 @@ pub use self::{
     sample::PodSample,
     stuck::stuck_pods,
 };
-pub(crate) use self::{container::EXITS_WITH_0, stuck::unready_old_pods};
+pub(crate) use self::{container::EXITS_WITH_0, shortage::Shortage, stuck::unready_old_pods};
 use crate::annotations::ContainerName;
 
 /// The parameters that a rollout is judged by.

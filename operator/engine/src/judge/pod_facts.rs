@@ -4,7 +4,7 @@ use belay_api::conditions::ConditionStatus::{self, False, True};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
 
-use super::{ContainerFacts, Exit, PodEnd, PodFacts};
+use super::{ContainerFacts, Exit, PodEnd, PodFacts, health};
 use crate::{
     annotations::ContainerName,
     image::is_digest,
@@ -31,8 +31,10 @@ impl PodFacts {
         let reason = status.and_then(|status| status.reason.as_deref());
         let is_disruption_target = has_status(conditions, "DisruptionTarget", True);
         let end = find_end(pod, is_disruption_target);
+        let is_node_lost = reason == Some("NodeLost") || is_node_unreachable(conditions);
+        let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
 
-        Self {
+        let mut facts = Self {
             name: metadata.name.clone().unwrap_or_default(),
             uid: metadata.uid.clone().unwrap_or_default(),
             is_new,
@@ -48,12 +50,20 @@ impl PodFacts {
             disrupted: is_disruption_target
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
                 || end.is_some()
-                || is_node_unreachable(conditions),
+                || is_node_lost,
+            lost_node: node.filter(|_| is_node_lost).cloned(),
             end,
             unschedulable: why_unschedulable(conditions),
             containers: containers(pod),
             volumes: pod.spec.as_ref().map(describe_volumes).unwrap_or_default(),
+        };
+
+        if let Some(ready_until) = facts.lost_readiness_at() {
+            for container in &mut facts.containers {
+                container.has_recovered = health::has_recovered(container, ready_until);
+            }
         }
+        facts
     }
 
     /// Copies missing exits from an earlier status of the same pod. The kubelet sometimes reports a
@@ -125,8 +135,9 @@ fn find_end(pod: &Pod, is_disruption_target: bool) -> Option<PodEnd> {
 
     // A kubelet under pressure also gives the reason `Evicted` to a pod that it rejects.
     let has_node_ended_it = is_disruption_target || message.starts_with("Pod was rejected");
-    let has_own_cause = reason.map_or(exit.is_some(), |reason| reason == "Evicted");
-    Some(PodEnd { is_own_fault: has_own_cause && !has_node_ended_it, message })
+    let is_evicted = reason == Some("Evicted");
+    let has_own_cause = is_evicted || (reason.is_none() && exit.is_some());
+    Some(PodEnd { is_own_fault: has_own_cause && !has_node_ended_it, is_evicted, message })
 }
 
 /// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
@@ -216,6 +227,7 @@ fn container_facts(
         running: running.is_some(),
         started: running.and_then(|running| running.started_at.as_ref()).map(|time| time.0),
         exit: exit.map(exit_facts),
+        has_recovered: false,
         has_liveness_probe: spec.is_some_and(|spec| has_liveness_probe(spec, &status.name)),
     }
 }

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::{
     ContainerFacts, PodEnd, PodFacts, PodSample, Problem, ReplicaFailure, RolloutFacts,
-    RolloutFailure, RolloutLimits, Trouble, TroubleKind,
+    RolloutFailure, RolloutLimits, Trouble, TroubleKind, lost, refusal::FAILED_CREATE,
 };
 use crate::{annotations::ContainerName, time};
 
@@ -85,6 +85,12 @@ pub(super) fn describe_last_end(pods: &[PodFacts], limits: &RolloutLimits) -> Op
     let ended = ended_since(pods, limits.applied_at).filter(|(pod, _)| pod.is_new);
     let (pod, end) = ended.max_by_key(|(pod, end)| (end.is_own_fault, pod.created, &pod.name))?;
     Some(with_details(&format!("pod {} has ended", pod.name), &end.message))
+}
+
+/// Names a node that has stopped reporting while it had a pod of the current template.
+pub(super) fn describe_lost_node(pods: &[PodFacts]) -> Option<String> {
+    let on_lost_node = pods.iter().filter(|pod| pod.is_new && pod.lost_node.is_some());
+    Some(lost::loss_of(on_lost_node.min_by_key(|pod| &pod.name)?)?.to_string())
 }
 
 /// A ReplicaSet keeps the pods that have ended, also those from before a rollback reused it.
@@ -211,9 +217,9 @@ fn pod_trouble(pods: &[PodFacts], pod: &PodFacts, followed: &[ContainerName]) ->
 /// Why the workload's controller cannot create pods.
 pub(super) fn creation_trouble(failure: &ReplicaFailure) -> Option<Trouble> {
     let text = failure.message.to_ascii_lowercase();
-    let kind = if text.contains("exceeded quota") || text.contains("limitrange") {
+    let kind = if text.contains("exceeded quota") {
         TroubleKind::Quota
-    } else if failure.reason == "FailedCreate" {
+    } else if failure.reason == FAILED_CREATE {
         TroubleKind::Admission
     } else {
         return None;
@@ -275,8 +281,22 @@ fn why_not_ready(pod: &PodFacts, followed: &[ContainerName]) -> String {
     let unready = unready_container(pod, followed);
     let Some(container) = unready else { return format!("pod {} is not ready", pod.name) };
 
-    let text = format!("pod {} {} is running but not ready", pod.name, container.name);
-    if container.restarts > 0 { with_details(&text, &container.restart_details()) } else { text }
+    let text = describe_unready(&pod.name, &container.name);
+    let has_crashed = container.restarts > 0 && !container.has_recovered;
+    if has_crashed { with_details(&text, &container.restart_details()) } else { text }
+}
+
+pub(super) fn describe_unready(pod: &str, container: &ContainerName) -> String {
+    format!("pod {pod} {container} is running but not ready")
+}
+
+/// A followed container that runs but is not ready.
+pub(super) fn unready_followed<'p>(
+    pod: &'p PodFacts,
+    followed: &[ContainerName],
+) -> Option<&'p ContainerName> {
+    let name = &unready_container(pod, followed)?.name;
+    followed.contains(name).then_some(name)
 }
 
 fn why_not_started(pod: &PodFacts) -> String {
@@ -448,7 +468,7 @@ pub(super) fn new_containers(
 }
 
 /// Describes a container's problem, if it has one. If Belay does not follow that container and a
-/// followed one fails too, the followed one is named first: a sidecar often fails along with it.
+/// followed one fails or is unready too, that is named first: a sidecar often fails along with it.
 pub(super) fn describe_followed_first(
     pods: &[PodFacts],
     pod: &PodFacts,
@@ -462,7 +482,8 @@ pub(super) fn describe_followed_first(
 
     let of_followed = new_containers(pods)
         .filter(|(_, other)| followed.contains(&other.name))
-        .find_map(|(other_pod, other)| describe_problem(other_pod, other));
+        .find_map(|(other_pod, other)| describe_problem(other_pod, other))
+        .or_else(|| Some(describe_unready(&pod.name, unready_followed(pod, followed)?)));
     match of_followed {
         Some(first) => Some(format!("{first}; {problem}")),
         None => Some(problem),
@@ -475,7 +496,7 @@ fn describe_problem(pod: &PodFacts, container: &ContainerFacts) -> Option<String
     Some(with_details(&text, &summary.details))
 }
 
-pub(super) fn with_details(text: &str, details: &str) -> String {
+pub(crate) fn with_details(text: &str, details: &str) -> String {
     if details.is_empty() {
         return text.to_owned();
     }

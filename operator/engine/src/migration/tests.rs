@@ -232,6 +232,26 @@ fn trouble_names_the_migrations_container_before_a_sidecar(
 }
 
 #[rstest]
+#[case::by_the_kubelet(json!({ "reason": "Evicted", "message": "low on memory" }), "low on memory")]
+#[case::by_a_drain(
+    json!({ "conditions": [
+        { "type": "DisruptionTarget", "status": "True", "message": "Eviction API: evicting" },
+    ] }),
+    "Eviction API: evicting"
+)]
+fn trouble_names_an_eviction_and_not_the_exit_that_it_causes(
+    #[case] mut pod_status: Value,
+    #[case] quote: &str,
+) {
+    pod_status["containerStatuses"] = json!([status("sql", &exited(143))]);
+    let pod = from_value(json!({ "metadata": { "name": "p" }, "status": pod_status })).unwrap();
+
+    let trouble = trouble::describe_pods(&[pod], None);
+
+    assert_eq!(trouble, Some(format!("pod p: it was evicted: {quote}")));
+}
+
+#[rstest]
 #[case::refused(&["FailedCreate"], Some("its pod is refused: failed quota: budget"))]
 #[case::accepted_later(&["FailedCreate", "SuccessfulCreate"], None)]
 #[case::retry_refused(

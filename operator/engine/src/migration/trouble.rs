@@ -2,11 +2,10 @@
 
 use std::cmp::Reverse;
 
-use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;
 
 use crate::{
-    judge::{ContainerFacts, PodFacts},
+    judge::{ContainerFacts, PodFacts, ReplicaFailure, pods::with_details},
     slim::Pod,
     text,
     workload::may_be_followed,
@@ -50,16 +49,29 @@ fn describe_pod(pod: &PodFacts, object: &Pod, listed: Option<&str>) -> Option<St
         ));
     }
 
-    let eviction = if pod.disrupted {
-        object.status.as_ref().and_then(|status| status.message.clone())
-    } else {
-        None
-    };
-    eviction
+    describe_disruption(pod, object)
         .or(error)
         .or_else(|| containers.iter().find_map(|container| describe_waiting(container)))
         .or_else(|| pod.unschedulable.clone())
         .or_else(|| describe_pending(pod))
+}
+
+/// Says what has ended the pod from outside. An eviction through the API, as when a node is
+/// drained, shows only in a condition.
+fn describe_disruption(pod: &PodFacts, object: &Pod) -> Option<String> {
+    if let Some(node) = &pod.lost_node {
+        return Some(format!("its node {node} has stopped reporting"));
+    }
+
+    let status = object.status.as_ref().filter(|_| pod.disrupted)?;
+    let mut conditions = status.conditions.iter().flatten();
+    let disruption = conditions.find(|condition| condition.type_ == "DisruptionTarget");
+    if disruption.is_none() && status.reason.as_deref() != Some("Evicted") {
+        return status.message.clone();
+    }
+
+    let words = status.message.as_ref().or_else(|| disruption?.message.as_ref());
+    Some(with_details("it was evicted", words.map_or("", String::as_str)))
 }
 
 /// Whether the container is an init container that keeps running. Kubernetes stops such a sidecar
@@ -126,27 +138,9 @@ fn describe_pending(pod: &PodFacts) -> Option<String> {
 
 /// The API server's answer, if the Job controller's last attempt to create a pod has failed.
 pub(super) fn describe_refusal(events: &[Event]) -> Option<String> {
-    let is_created = |event: &Event| event.reason.as_deref() == Some("SuccessfulCreate");
-    let attempts = events
-        .iter()
-        .filter(|event| is_created(event) || event.reason.as_deref() == Some("FailedCreate"));
-    // If a success and a failure have the same time, the success counts as the later one.
-    let event = attempts.max_by_key(|event| (last_seen(event), is_created(event)))?;
-    if is_created(event) {
-        return None;
-    }
+    let message = ReplicaFailure::from_events(events)?.message;
 
     // Drop the pod's name. It differs in each attempt, so it would change the status each time.
-    let note = event.note.as_deref().unwrap_or_default();
-    let cause = note.split_once(" is forbidden: ").map_or(note, |(_, cause)| cause);
+    let cause = message.split_once(" is forbidden: ").map_or(message.as_str(), |(_, cause)| cause);
     text::one_line(&format!("its pod is refused: {cause}"), MAX_MESSAGE)
-}
-
-/// When an event last happened. Kubernetes has three fields for that, and writers differ in which
-/// they set.
-fn last_seen(event: &Event) -> Option<Timestamp> {
-    let repeated = event.series.as_ref().map(|series| series.last_observed_time.0);
-    let first = event.event_time.as_ref().map(|time| time.0);
-    let deprecated = event.deprecated_last_timestamp.as_ref().map(|time| time.0);
-    repeated.or(first).max(deprecated)
 }

@@ -133,6 +133,7 @@ fn add_or_join(event: &Event, turns: &mut Vec<Turn>) {
         && last.event.target != event.target
         && last.event.kind == event.kind
         && last.event.reason == event.reason
+        && last.event.situation.has_no_replicas == event.situation.has_no_replicas
     {
         last.others.push(event.target.clone());
     } else {

@@ -12,6 +12,10 @@ pub struct Situation {
     pub is_untried: bool,
     /// After a failure or a rollback, the version whose pods are known to serve.
     pub serving: Option<String>,
+    /// Another member that is set to another version than `serving`, and that version.
+    pub member_elsewhere: Option<(String, String)>,
+    /// At the end of an outage, whether the workload was only scaled to zero.
+    pub has_no_replicas: bool,
     /// Whether the workload has too few available pods after a failure.
     pub is_down: bool,
     /// What becomes of the version that has failed or was left.

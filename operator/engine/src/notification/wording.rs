@@ -121,7 +121,20 @@ fn describe_pods(event: &Event) -> Option<String> {
     if event.situation.is_down {
         return Some("Too few pods serve".to_owned());
     }
-    Some(format!("{} serves", format_code(event.situation.serving.as_ref()?)))
+
+    let serving = format_code(event.situation.serving.as_ref()?);
+    let own_pods =
+        format!("{} still has pods of {serving}", format_code(&with_slash(&event.target)));
+    Some(match &event.situation.member_elsewhere {
+        Some((member, version)) => format!(
+            "The members differ: {own_pods}, and {} is set to {}",
+            format_code(&with_slash(member)),
+            format_code(version)
+        ),
+        // The other members go on with the update, even if they have not begun yet.
+        None if event.situation.group.is_some() && event.kind == EventKind::Crashing => own_pods,
+        None => format!("{serving} serves"),
+    })
 }
 
 fn describe_outlook(version: &str, outlook: Outlook, now: Timestamp) -> String {
@@ -155,7 +168,7 @@ fn describe_kind(kind: EventKind) -> &'static str {
         EventKind::Unheld => "no longer held",
         EventKind::Offered => "can be updated",
         EventKind::Resumed => "no longer stalled",
-        EventKind::Available => "available again",
+        EventKind::Available => "no longer in an outage",
         EventKind::Succeeded => "updated",
     }
 }
@@ -194,6 +207,9 @@ fn describe_event(event: &Event) -> String {
         }
         EventKind::Offered => format!("can be updated{from_to}"),
         EventKind::Resumed => format!("is no longer stalled{}", phrase(" at", from)),
+        EventKind::Available if event.situation.has_no_replicas => {
+            format!("was scaled to zero{}, which ends its outage", phrase(" at", to))
+        }
         EventKind::Available => format!("is available again{}", phrase(" at", to)),
         EventKind::Succeeded => format!("was updated{from_to}"),
     }
@@ -316,6 +332,7 @@ mod tests {
                 situation: Situation {
                     group: Some(value.to_owned()),
                     serving: Some(value.to_owned()),
+                    member_elsewhere: Some((value.to_owned(), value.to_owned())),
                     ..Situation::default()
                 },
                 ..Event::example(EventKind::Failed, value)

@@ -4,18 +4,19 @@
 //! rollbacks and restarts until the pods serve again. `outage` remembers it in the target's status,
 //! and `record::availability` in the Release's condition `Available`.
 
-use belay_api::{Release, annotations::Mode, target::Note};
+use belay_api::{Release, annotations::Mode, conditions::AVAILABLE, target::Note};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
     findings::{Findings, Stall},
+    healthy_template,
     target_view::Target,
 };
 use crate::{
     history::{
         condition, has_failed, has_outage_without_note, is_healthy, is_unavailable, open_activation,
     },
-    judge::{PodFacts, health, only_ended_pods, pods},
+    judge::{PodFacts, Shortage, health, only_ended_pods, pods},
     stored::UNAVAILABLE,
     time,
 };
@@ -58,7 +59,7 @@ struct CrashLoop {
 }
 
 /// Why a workload has had too few available pods for over a minute.
-enum Shortage {
+enum ShortageCause {
     PodsAreStarting,
     PodsHaveFailed,
 }
@@ -77,6 +78,9 @@ pub(super) fn assess(target: &Target<'_>, findings: &mut Findings) -> Assessment
     if crash_loop.is_some() || (healthy.is_some() && lacks_pods) {
         findings.watch_pods();
     }
+
+    // A policy acts at that time, although no pod may change.
+    findings.wake_if_set(image_suspected_from(target).filter(|from| target.now < *from));
 
     let is_stuck = is_judging && has_had_only_ended_pods(target, findings);
     let availability = classify(target, running, crash_loop.as_ref(), is_stuck, findings);
@@ -109,7 +113,7 @@ fn classify(
 
     let crashing_since = crash_loop.and_then(|crash_loop| crash_loop.outage_since);
     let keeps_crashing = crashing_since.is_some_and(|since| is_overdue(target, since, findings));
-    let has_failed = keeps_crashing || matches!(shortage, Some(Shortage::PodsHaveFailed));
+    let has_failed = keeps_crashing || matches!(shortage, Some(ShortageCause::PodsHaveFailed));
 
     if has_failed && available.is_some() {
         Lost(describe(target))
@@ -213,9 +217,13 @@ fn find_shortage(
     target: &Target<'_>,
     judged: &Release,
     findings: &mut Findings,
-) -> Option<Shortage> {
-    let unavailable_since = unavailable_since(target)?;
+) -> Option<ShortageCause> {
+    let mut unavailable_since = unavailable_since(target)?;
     findings.watch_pods();
+    if !target.workload.rollout.dates_shortage() {
+        findings.note(Note::PodsMissing, "too few pods are available");
+        unavailable_since = unavailable_since.min(target.noted_since(Note::PodsMissing));
+    }
 
     // Time before the verdict does not count, because the verdict has covered it.
     let judged_at = condition(judged, "Healthy")
@@ -231,21 +239,43 @@ fn find_shortage(
         Some(time::after(lost_at, deadline))
     } else {
         let pods = target.pods().unwrap_or_default();
-        health::starting_until(pods, target.workload.rollout.desired_replicas, judged_at, deadline)
+        Shortage { facts: &target.workload.rollout, pods, since: lost_at, deadline }
+            .starting_until(judged_at)
     };
     if starting_until.is_some_and(|until| !findings.is_due_or_wake(until, target.now)) {
-        return Some(Shortage::PodsAreStarting);
+        return Some(ShortageCause::PodsAreStarting);
     }
-    Some(Shortage::PodsHaveFailed)
+    Some(ShortageCause::PodsHaveFailed)
 }
 
 /// Whether the pods have not been listed yet, or a rollout first waits for the old ones to stop.
 pub(super) fn awaits_new_pods(target: &Target<'_>) -> bool {
     let facts = &target.workload.rollout;
-    let stops_old_pods = facts.rolls_with_downtime()
+    // Between the last old pod and the first new one, only the template shows a `Recreate` rollout.
+    let is_rolling_out = facts.is_unfinished()
+        || healthy_template::is_changing(target)
+        || !target.last_seen_pods().is_empty();
+    let stops_old_pods = is_rolling_out
+        && facts.rolls_with_downtime()
         && facts.replica_failure.is_none()
         && target.pods().is_some_and(|pods| pods.iter().all(|pod| !pod.is_new));
     target.observed.limitations.pods_pending || stops_old_pods
+}
+
+/// From when on another image may end the active Release's unavailability. Returns `None` if no
+/// pod is known to fail in such a way.
+pub(super) fn image_suspected_from(target: &Target<'_>) -> Option<Timestamp> {
+    let active = target.active.filter(|active| is_unavailable(active))?;
+    let shortage = Shortage {
+        facts: &target.workload.rollout,
+        pods: target.pods()?,
+        since: condition(active, AVAILABLE)?.last_transition_time.0,
+        deadline: target.settings.deadline,
+    };
+
+    let crash_loop = target.stored_conditions.note(Note::CrashLoop);
+    let min_uptime = crash_loop.map(|_| target.operator.timings.early_failure_after);
+    shortage.image_suspected_from(&target.settings.containers, min_uptime, target.now)
 }
 
 /// Whether a `Recreate` Deployment has had only ended pods for a minute. Nothing in the cluster

@@ -146,6 +146,11 @@ pub(super) fn policy_waits_until(target: &Target<'_>) -> Option<Timestamp> {
     (target.now < until).then_some(until)
 }
 
+/// Whether the template has changed, and has not served for a bake since.
+pub(super) fn is_changing(target: &Target<'_>) -> bool {
+    load(target).is_some_and(|template| template.changed_to.is_some())
+}
+
 /// Whether the template is the last healthy one again, and has not served for a bake since.
 pub(super) fn is_undone(target: &Target<'_>) -> bool {
     load(target).is_some_and(|template| template.changed_to == Some(template.hash))

@@ -15,6 +15,7 @@ pub(crate) fn new_container(name: ContainerName) -> ContainerFacts {
         running: false,
         started: None,
         exit: None,
+        has_recovered: false,
         has_liveness_probe: false,
     }
 }

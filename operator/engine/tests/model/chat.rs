@@ -148,6 +148,23 @@ fn scale_up(shop: &mut Namespace) {
     shop.members[0].scale_to(10);
 }
 
+#[test]
+fn a_chat_does_not_say_that_one_version_serves_while_the_members_differ() {
+    let mut shop = group();
+    shop.annotate("fail-fast", None);
+    shop.work(HOUR).unwrap();
+    shop.chat = Some(Channel::default());
+
+    crash(&mut shop);
+    shop.work(300).unwrap();
+
+    let chat = shop.read_chat();
+    assert!(
+        chat.contains("`web` still has pods of `v1.0.0`") && !chat.contains(" serves"),
+        "{chat}"
+    );
+}
+
 #[rstest]
 #[case("update", update)]
 #[case("crash", crash)]

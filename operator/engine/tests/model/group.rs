@@ -12,6 +12,7 @@ use crate::{
     promises::{FOREIGN, WINDOW, is_open},
     scenarios::{ready, world},
     searches,
+    strategy::Strategy,
     world::{World, image, origin, value_mut},
 };
 
@@ -210,6 +211,25 @@ fn all_members_follow_a_rollback_and_allow_on_the_first_frees_them_all(
 }
 
 #[test]
+fn every_other_member_names_the_one_that_fails_before_its_verdict() {
+    let mut group = Group::with(|member| {
+        member.annotate("fail-fast", None);
+        member.deployment.rollouts.strategy = Some(Strategy::RollingUpdate);
+    });
+    group.members[JOBS].crashing.insert(image("1.1.0"));
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+
+    for (member, kind) in [(WEB, "MemberFails"), (REPORT, "MemberFails"), (WEB, "Ready")] {
+        let said = condition(&group.members[member], kind);
+        assert!(said.contains("jobs of the group shop has a problem: pod "), "{said}");
+    }
+
+    group.work(900).unwrap();
+    assert_eq!(condition(&group.members[WEB], "MemberFails"), "");
+}
+
+#[test]
 fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
     let mut group = Group::new();
     group.members.iter_mut().for_each(|member| member.annotate("range", Some(">=1")));
@@ -273,6 +293,20 @@ fn a_member_that_stays_on_a_failed_release_keeps_the_group_there() {
     group.work(2_000).unwrap();
     assert_eq!(group.versions(), ["1.1.0", "1.1.0", "1.0.0"]);
     assert!(group.members.iter().all(|member| !ready(member).starts_with('R')));
+}
+
+#[test]
+fn a_reinstall_does_not_bring_back_a_version_that_has_failed_on_one_member() {
+    let mut group = Group::new();
+    group.members[JOBS].annotate("on-failure", Some("stop"));
+    group.members[JOBS].crashing.insert(image("1.1.0"));
+    group.publish("1.1.0");
+    group.work(2_000).unwrap();
+
+    group.members.iter_mut().for_each(World::recreate_workload);
+    group.work(2_000).unwrap();
+
+    assert_eq!(group.versions(), ["1.0.0"; 3]);
 }
 
 #[test]

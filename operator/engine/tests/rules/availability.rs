@@ -3,8 +3,8 @@
 use belay_api::{annotations::AnnotationKey, conditions::find};
 use belay_engine::{
     history::{condition, open_activation},
-    judge::{Availability, PodFacts},
-    notification::EventKind,
+    judge::{Availability, KindFacts, PodFacts, StatefulSetFacts},
+    notification::{Chat, EventKind, Format, NotificationBody},
     observed::{Fact, WorkloadFacts},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -20,6 +20,7 @@ use crate::{
 const SERVING: &str = "web-serving-";
 
 impl Case {
+    /// Without pods of the test's own, an unavailable workload has one that has lost its readiness.
     pub(crate) fn set_available(&mut self, available: bool) {
         let since = Some(at(self.now));
         let rollout = &mut self.workload().rollout;
@@ -30,6 +31,11 @@ impl Case {
         let created = at(self.now);
         if let Fact::Known { value: pods, .. } = &mut self.observed.pods {
             pods.retain(|pod| !pod.name.starts_with(SERVING));
+            if !available && pods.is_empty() {
+                let unready = json!({ "name": "app", "running": true });
+                let name = format!("{SERVING}0");
+                pods.push(from_value(pod(&name, self.now, false, &unready)).unwrap());
+            }
             pods.extend((0..replicas).map(|number| PodFacts {
                 name: format!("{SERVING}{number}"),
                 is_new: true,
@@ -217,7 +223,70 @@ fn a_pod_that_has_never_served_gets_its_deadline(
 
     assert_eq!(brief(&news(&mut case, 550)).is_empty(), is_starting);
     case.work(10);
-    assert_eq!(case.live(), image("1.0.0"));
+    assert_eq!(case.available_condition().status, "False");
+}
+
+/// The status of these workloads does not say since when their pods are missing.
+#[rstest]
+fn pods_that_replace_lost_ones_share_one_deadline(#[values(true, false)] is_stateful: bool) {
+    let mut case = baked();
+    let rollout = &mut case.workload().rollout;
+    rollout.max_unavailable = rollout.desired_replicas;
+    if is_stateful {
+        let set = StatefulSetFacts { is_complete: true, ..StatefulSetFacts::default() };
+        rollout.kind = KindFacts::StatefulSet(set);
+    }
+
+    let mut alarms = Vec::new();
+    for _ in 0..25 {
+        case.set_available(false);
+        case.start_pod(&json!([]));
+        alarms.push(outage_news(&mut case, 25).len());
+    }
+
+    assert_eq!(alarms.iter().position(|count| *count > 0), Some(600 / 25 - 1), "{alarms:?}");
+}
+
+#[test]
+fn without_a_pod_or_a_rollout_the_alarm_does_not_wait_and_no_policy_acts() {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    case.set_available(false);
+    case.show_pods(&json!([]));
+    let rollout = &mut case.workload().rollout;
+    rollout.recreates = true;
+    rollout.replicas = 0;
+    rollout.updated = 0;
+
+    assert_eq!(outage_news(&mut case, 60), ["Unavailable v1.0.0 v1.1.0"]);
+    case.work(DAY);
+    assert_eq!(case.live(), image("1.1.0"));
+}
+
+/// The pod became unready this many seconds before the shortage began.
+#[rstest]
+#[case::in_this_shortage(2, true)]
+#[case::long_before(HOUR, false)]
+fn only_a_pod_that_was_lost_in_this_shortage_is_its_cause(
+    #[case] before: i64,
+    #[case] is_named: bool,
+    #[values(
+        json!({ "end": { "isOwnFault": false, "isEvicted": true, "message": "low on memory" } }),
+        json!({ "lostNode": "worker-3", "deleting": true })
+    )]
+    loss: Value,
+) {
+    let mut case = baked();
+    let running = json!({ "name": "app", "running": true });
+    let mut lost = pod("web-lost", case.now - before, false, &running);
+    lost["disrupted"] = true.into();
+    lost.as_object_mut().unwrap().extend(loss.as_object().unwrap().clone());
+    case.set_available(false);
+    case.show_pods(&json!([lost, pod("web-1", case.now, false, &running)]));
+
+    let cause = news(&mut case, 60).remove(0).cause.unwrap();
+
+    assert_eq!(cause.contains("web-lost"), is_named, "{cause}");
 }
 
 #[rstest]
@@ -263,9 +332,12 @@ fn a_worker_that_exits_with_0_is_not_said_to_crash() {
 fn a_slow_rollout_with_recreate_raises_no_alarm() {
     let mut case = baked();
     case.add_policy(&on_unavailable());
-    case.observed.pods = Fact::known(Vec::new(), at(case.now));
+    case.workload().template_hash = Some("before".to_owned());
+    case.settle(HOUR);
+    case.workload().template_hash = Some("after".to_owned());
     case.hang();
     case.set_available(false);
+    case.show_pods(&json!([]));
     let rollout = &mut case.workload().rollout;
     rollout.recreates = true;
     rollout.replicas = 0;
@@ -387,7 +459,12 @@ fn an_outage_ends_when_enough_pods_serve(#[case] second_pod: Value, #[case] ends
 fn an_outage_ends_at_zero_replicas() {
     let mut case = down();
     case.workload().rollout.desired_replicas = 0;
-    assert_eq!(outage_news(&mut case, 0), ["Available v1.0.0 v1.1.0"]);
+    let events = news(&mut case, 0);
+    assert_eq!(brief(&events), ["Available v1.0.0 v1.1.0"]);
+
+    let body = NotificationBody::new(Format::Text, None, &events, &mut Chat::default());
+    let text = json!(body).to_string();
+    assert!(text.contains("was scaled to zero") && !text.contains("available again"), "{text}");
 }
 
 #[test]

@@ -70,7 +70,7 @@ fn play(case: &mut Case, moves: &[Move]) -> Vec<Event> {
                 case.hang();
                 case.set_available(false);
                 case.workload().rollout.replicas = 1;
-                case.start_pod(&json!([]));
+                case.start_pod(&json!([{ "name": "app", "running": true }]));
             }
             Serve => {
                 case.complete();

@@ -35,6 +35,7 @@ use crate::{
     act::applies,
     availability::on_unavailable,
     case::{Case, DAY, HOUR, at, digest},
+    failure_log::crashing,
 };
 
 macro_rules! sample {
@@ -346,6 +347,7 @@ fn a_stored_outage_after_a_change_is_rolled_back_after_its_first_hour(
     assert!(stored.starts_with(wording), "{stored}");
     case.add_policy(&on_unavailable());
     case.observed.automation.policies[0].spec.target_name = "till".to_owned();
+    case.start_pod(&json!([crashing("app")]));
     let running = case.live();
 
     case.settle(HOUR - age - 1);

@@ -268,10 +268,10 @@ named_values! {
         PodsRecovered = "PodsRecovered" => [Advice("look for a short outage at that time")],
         /// False: only a few of its pods failed.
         FewPodsFailed = "FewPodsFailed" => [Advice("check the nodes on which the pods failed")],
-        /// False: only a container that Belay does not update failed.
+        /// False: only a container that Belay does not update crashed or could not start.
         OtherContainerFailed = "OtherContainerFailed" => [Advice(
             "change the image or the settings of the container that fails; Belay leaves that \
-             container alone, so a new release cannot help"
+             container alone"
         )],
         /// True: its pods did worse than the previous version's under the same conditions.
         DidWorse = "DidWorse" => [Status],
@@ -410,8 +410,8 @@ named_values! {
     "reason of RollbackBlocked";
     /// Reasons of a policy's `RollbackBlocked`, which says that it should fire but cannot.
     pub enum RollbackBlockedReason {
-        /// True: there is no earlier Release to roll back to, or the policy waits after a change of
-        /// the pod template. The message says which.
+        /// True: there is no earlier Release to roll back to, another image would not help, or the
+        /// policy waits after a change of the pod template. The message says which.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [History],
         /// False: a rollback is possible, or none is needed.
         NotBlocked = "NotBlocked",

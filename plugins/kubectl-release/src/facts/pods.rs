@@ -3,7 +3,7 @@
 
 use belay_engine::{
     annotations::ContainerName,
-    judge::{ContainerFacts, PodFacts},
+    judge::{ContainerFacts, PodFacts, ProblemSummary},
     slim::Pod,
 };
 use jiff::Timestamp;
@@ -24,9 +24,6 @@ pub struct PodLine {
     /// The name of the container that has the problem. `info` then starts with it.
     container: Option<String>,
 }
-
-/// The reasons for which a container waits during every start. An empty one means none was given.
-const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
 
 impl PodLine {
     /// If several containers have a problem, the line names one of the `followed` ones.
@@ -95,17 +92,10 @@ fn first_problem(facts: &PodFacts) -> Option<ContainerProblem<'_>> {
         return None;
     }
 
-    for container in &facts.containers {
-        let (reason, details) = match (container.summary(), container.waiting.as_deref()) {
-            (Some(summary), _) => (summary.status, summary.details),
-            (None, Some(reason)) if !NORMAL_WAITING_REASONS.contains(&reason) => {
-                (reason, container.message.clone().unwrap_or_default())
-            }
-            (None, _) => continue,
-        };
-        return Some(ContainerProblem { container: container.name.to_string(), reason, details });
-    }
-    None
+    facts.containers.iter().find_map(|container| {
+        let ProblemSummary { status: reason, details } = container.summary()?;
+        Some(ContainerProblem { container: container.name.to_string(), reason, details })
+    })
 }
 
 /// The part of a [`PodLine`] that depends on the pod's status.

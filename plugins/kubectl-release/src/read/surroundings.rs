@@ -1,10 +1,12 @@
-//! Reads the objects around a target: its migration's Job, its autoscaler, its namespace, and the
-//! other workloads there. They only add advice, so what the user may not read is left out.
+//! Reads the objects around a target: its migration's Job, its Events, its autoscaler, its
+//! namespace, and the other workloads there. They only add advice, so what the user may not read is
+//! left out.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
     annotations::annotation,
     hold::stops_updates,
+    judge::ReplicaFailure,
     migration::{JOB_LABEL, first_job_name},
     workload::WorkloadKind,
 };
@@ -12,7 +14,8 @@ use futures::{future::join_all, join};
 use k8s_openapi::api::{
     autoscaling::v2::HorizontalPodAutoscaler,
     batch::v1::Job,
-    core::v1::{Namespace, Pod},
+    core::v1::{Event, Namespace, Pod},
+    events,
 };
 use kube::{
     ResourceExt as _,
@@ -25,6 +28,7 @@ use crate::{
     facts::{
         autoscaler::AtMaximum,
         left_behind::{self, LeftBehind, Neighbour, histories_for, past_images, versions_differ},
+        live::parse_workload,
         obstacle::is_stopped_by_migration,
         snapshot::{MigrationJob, Snapshot},
     },
@@ -39,11 +43,13 @@ impl Cluster {
         // `--annotation-prefix` says.
         let prefix_flag = None;
         let prefix = snapshot.prefix(prefix_flag);
-        let (job, is_frozen) = join!(
+        let (job, pod_refusal, is_frozen) = join!(
             self.read_migration_job(snapshot, &prefix),
+            self.find_pod_refusal(snapshot),
             self.is_frozen(&snapshot.namespace, &prefix)
         );
         snapshot.migration_job = job;
+        snapshot.pod_refusal = pod_refusal;
         snapshot.is_frozen = is_frozen == Some(true);
     }
 
@@ -87,6 +93,34 @@ impl Cluster {
         let pods = self.list(&api_resource::<Pod>(), Some(namespace), &pods_of_job).await;
         let has_pod = pods.is_ok_and(|pods| !pods.is_empty());
         Some(MigrationJob { namespace: namespace.clone(), name, has_pod })
+    }
+
+    /// A StatefulSet reports only in an Event that its pod was refused.
+    async fn find_pod_refusal(&self, snapshot: &Snapshot) -> Option<ReplicaFailure> {
+        let object = snapshot.workload()?;
+        let workload = parse_workload(object);
+        let rollout = workload.rollout_facts();
+        if workload.kind != WorkloadKind::StatefulSet
+            || rollout.replicas >= rollout.desired_replicas
+        {
+            return None;
+        }
+
+        // The role `view` may read Events only in the core group.
+        let kind = api_resource::<Event>();
+        let params = ListParams::default().fields(&format!("involvedObject.uid={}", object.uid()?));
+        let parse = |object: DynamicObject| {
+            let event: Event = object.try_parse().ok()?;
+            Some(events::v1::Event {
+                reason: event.reason,
+                note: event.message,
+                event_time: event.event_time,
+                deprecated_last_timestamp: event.last_timestamp,
+                ..events::v1::Event::default()
+            })
+        };
+        let events = self.list_as(&kind, Some(&snapshot.namespace), params, parse).await.ok()?;
+        ReplicaFailure::from_events(&events)
     }
 
     async fn find_autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {

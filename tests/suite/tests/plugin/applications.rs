@@ -1,11 +1,12 @@
 //! What the plugin says about groups, and about hooks that Belay's updates skip.
 
 use anyhow::{Result, ensure};
+use belay_engine::workload::WorkloadKind;
 use belay_suite::{
     helms::Major,
     operator::{
-        Bed,
-        support::{kubectl, wired},
+        Bed, Running,
+        support::{REPO, kubectl, wired},
     },
 };
 use belay_testkit::objects::Workload;
@@ -62,6 +63,36 @@ async fn status_rollback_and_hold_name_the_other_members() -> Result<()> {
     let plan = cli(&["rollback", "web", "--dry-run"]).run().await.ok()?;
     has(&plan, &["rolls back worker (group shop)"])?;
     has(&cli(&["hold", "web"]).run().await.stderr, &["also stops updates of worker (group shop)"])?;
+
+    // The block is on the member that goes back first, and the command may name any.
+    cli(&["rollback", "worker", "--yes", "--wait=60s"]).run().await.ok()?;
+    says(&bed, "why worker", &["--allow v1.1.0"]).await?;
+    bed.wait_for_image("web", &bed.image("1.0.0")).await?;
+    let plan = cli(&["resume", "web", "--allow", "v1.1.0"]).run().await.ok()?;
+    has(&plan, &["that also holds for worker"])?;
+    for name in ["web", "worker"] {
+        bed.wait_for_image(name, &bed.image("1.1.0")).await?;
+    }
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn why_quotes_the_event_with_which_a_stateful_sets_pod_was_refused() -> Result<()> {
+    let bed = Bed::new("refusedpod").await?;
+    bed.release("v1.0.0").await?;
+    let enforce = "pod-security.kubernetes.io/enforce=restricted";
+    kubectl(&bed, &["label", "namespace", &bed.namespace, enforce]).await?;
+    let ledger = Workload::stateful_set("ledger")
+        .replicas(1)
+        .image("app", &bed.image("1.0.0"))
+        .annotation("belay.dev/repo", REPO);
+    let tool = bed.world.cluster.tool(belay_components::Binary::Kubectl)?;
+    let tool = tool.args(["create", "-n", &bed.namespace, "-f", "-"]);
+    tool.input(ledger.json().to_string()).ok().await?;
+    let wiring = wired(|settings| settings.kinds = WorkloadKind::FOLLOWABLE.into());
+    let operator = Running::start(&bed, wiring)?;
+
+    says(&bed, "why statefulset/ledger", &["violates PodSecurity"]).await?;
     operator.stop().await
 }
 

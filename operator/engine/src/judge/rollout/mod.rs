@@ -53,9 +53,10 @@ pub fn judge(
         None => judge.judge_before_success(progress),
     };
 
-    // A pod that has ended often knows more than the one that has just replaced it.
+    // A pod that was lost often knows more than the one that has just replaced it.
     if let RolloutState::Failed(failure) = &mut judgement.state
         && let Some(end) = pods::describe_last_end(judge.known_pods(), limits)
+            .or_else(|| pods::describe_lost_node(judge.known_pods()))
         && !failure.message.contains(&end)
     {
         failure.message = format!("{}; {end}", failure.message);

@@ -28,12 +28,17 @@ impl NotifiedTarget<'_> {
                 let was_announced = has_outage_without_note(before, self.releases.iter().copied());
                 if was_announced { None } else { Some(self.alarm(note, after)) }
             }
-            (Some(note), None) => Some(Event {
-                reason: MinimumReplicasAvailable.as_str().to_owned(),
-                ..self.event_about_pods(EventKind::Available, note, after)
-            }),
+            (Some(note), None) => Some(self.all_clear(note, after)),
             _ => None,
         }
+    }
+
+    fn all_clear(&self, note: &Condition, status: &TargetStatus) -> Event {
+        let mut event = self.event_about_pods(EventKind::Available, note, status);
+        event.reason = MinimumReplicasAvailable.to_string();
+        event.situation.has_no_replicas =
+            self.workload.is_some_and(|workload| !workload.has_pods());
+        event
     }
 
     fn alarm(&self, note: &Condition, status: &TargetStatus) -> Event {

@@ -62,7 +62,22 @@ impl NotifiedTarget<'_> {
             EventKind::RollbackFailed => situation.is_down = self.is_down(),
             _ => {}
         }
+
+        situation.member_elsewhere = self.member_elsewhere(&situation);
         situation
+    }
+
+    /// A chat hears of a rollback once the members that are behind have followed it, so those do not
+    /// count.
+    fn member_elsewhere(&self, situation: &Situation) -> Option<(String, String)> {
+        let serving = situation.serving.as_deref()?;
+        self.group.members().iter().find_map(|peer| {
+            let member = peer.summary(self.settings);
+            let version = tag(member.active.as_deref()?);
+            let counts =
+                member.name != self.target && !situation.members_behind.contains(&member.name);
+            (counts && version != serving).then(|| (member.name.clone(), version.to_owned()))
+        })
     }
 
     fn outlook(&self, release: &Release) -> Option<Outlook> {
@@ -118,7 +133,10 @@ impl NotifiedTarget<'_> {
         let (Some(active), Some(settings), Some(version)) =
             (&member.active, &member.settings, version)
         else {
-            return !peer.workload.rollout.is_settled();
+            // Between two of its Releases, only its status still names an active one.
+            let is_changing = member.active.is_none()
+                && peer.status.as_ref().is_some_and(|status| status.active.is_some());
+            return is_changing || !peer.workload.rollout.is_settled();
         };
         if tag(active) == version {
             return !has_finished_rollout(active);

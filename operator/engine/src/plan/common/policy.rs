@@ -63,6 +63,8 @@ pub(crate) enum Obstacle {
     AfterRollback,
     WrittenByOther,
     NoDestination,
+    /// The pods are missing for a reason that every image would meet, or are still starting.
+    NotTheImage,
     /// People get until then to undo a change of the pod template.
     WaitsUntil(Timestamp),
 }
@@ -73,6 +75,9 @@ impl fmt::Display for Obstacle {
             Self::AfterRollback => f.write_str("a Rollback went to it"),
             Self::WrittenByOther => f.write_str("another manager wrote its image"),
             Self::NoDestination => f.write_str("no earlier Release was healthy"),
+            Self::NotTheImage => {
+                f.write_str("no pod is known to fail in a way that another image could end")
+            }
             Self::WaitsUntil(until) => write!(
                 f,
                 "a change of the pod template has not served for a bake, so {POLICY_WAITS} {}",

@@ -8,7 +8,7 @@ use std::ops::ControlFlow::Continue;
 use belay_api::{
     Release, Rollback,
     annotations::OnFailure,
-    conditions::find,
+    conditions::{AVAILABLE, find},
     reasons::{HealthyReason, SucceededReason},
     release::Progress,
     rollback::Driver,
@@ -28,6 +28,7 @@ use crate::{
     notes::template_change,
     plan::{
         Rollout, Step,
+        availability::image_suspected_from,
         common::{
             analysis::Deployer,
             objects::update_release,
@@ -161,9 +162,20 @@ fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<Obsta
         return Some(Obstacle::NoDestination);
     }
 
-    // The earlier version would get the same pod template, and the rollback would block this one.
-    let is_only_unavailable = is_unavailable(active) && !must_roll_back(active);
-    policy_waits_until(target).filter(|_| is_only_unavailable).map(Obstacle::WaitsUntil)
+    if !is_unavailable(active) || must_roll_back(active) {
+        return None;
+    }
+
+    // The earlier version would get the same pod template and the same cluster, and the rollback
+    // would block this one.
+    if let Some(until) = policy_waits_until(target) {
+        return Some(Obstacle::WaitsUntil(until));
+    }
+    let mut policies = target.observed.automation.policies.iter();
+    let watches_availability =
+        policies.any(|policy| policy.spec.trigger.condition_type == AVAILABLE);
+    let may_help = image_suspected_from(target).is_some_and(|from| from <= target.now);
+    (watches_availability && !may_help).then_some(Obstacle::NotTheImage)
 }
 
 /// Whether Belay can carry out the Rollback that a policy would create.

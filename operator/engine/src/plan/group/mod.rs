@@ -49,9 +49,15 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
         report_mismatch(target, message, findings);
     }
 
+    let problem = describe_worst_member(target);
+    if let Some(problem) = &problem {
+        findings.note(Note::MemberFails, problem);
+    }
+
     let Some(running) = target.active.map(tag) else { return };
-    if let Some(group) = &target.settings.group {
-        report_split(target, group, running, findings);
+    if let Some(split) = describe_split(target, running) {
+        // A member that is behind usually only waits for the one that fails.
+        findings.show_progress(Progress::GroupSplit, problem.unwrap_or(split));
     }
     // No pod tries a version in a group of only CronJobs, so that group never goes back by itself.
     if target.settings.group.is_none() || has_only_cron_jobs(target) {
@@ -64,19 +70,28 @@ fn has_only_cron_jobs(target: &Target<'_>) -> bool {
         && target.peers.iter().all(|peer| peer.observed.workload.is_cron_job())
 }
 
-/// Reports that another member runs another version, which keeps this one from being Ready.
-fn report_split(target: &Target<'_>, group: &str, running: &str, findings: &mut Findings) {
+/// Names the other member whose pods are worst off, with the cause.
+fn describe_worst_member(target: &Target<'_>) -> Option<String> {
+    let group = target.settings.group.as_ref()?;
+    let problems =
+        target.peers.iter().filter_map(|peer| Some((peer.name, peer.observed.pod_problem()?)));
+    let (name, (_, cause)) = problems.min_by_key(|(_, (rank, _))| *rank)?;
+    Some(format!("{name} of the group {group} has a problem: {cause}"))
+}
+
+/// Says that another member runs another version, which keeps this one from being Ready.
+fn describe_split(target: &Target<'_>, running: &str) -> Option<String> {
+    let group = target.settings.group.as_ref()?;
     for peer in &target.peers {
         let state = match peer.version() {
             Some(other) if other != running => format!("runs {other}, not {running}"),
             None if peer.conditions.stall.is_some() => format!("does not run {running}"),
             _ => continue,
         };
-        let message =
-            format!("{} of the group {group} {state}{}", peer.name, peer.cause_suffix(running));
-        findings.show_progress(Progress::GroupSplit, message);
-        return;
+        let cause = peer.cause_suffix(running);
+        return Some(format!("{} of the group {group} {state}{cause}", peer.name));
     }
+    None
 }
 
 /// If another target was rolled back from the version that this one runs, the two may belong in a

@@ -208,7 +208,7 @@ pub(super) fn copy_finding(
         }
         AtFaultReason::FewPodsFailed => format!("only a few pods failed: {release}"),
         AtFaultReason::OtherContainerFailed => {
-            format!("only another image's container failed: {release}")
+            format!("another image's container failed: {release}")
         }
         // The only finding that is left is `TemplateChanged`.
         _ => "only the pods of a later change to the pod template failed".to_owned(),

@@ -14,6 +14,7 @@
 //! | `Undecided` | fail while the release's pods still run | `BothFail` |
 //! | `Undecided` | are ready no sooner than the release's | `Decided`: excused |
 //! | any | keep failing without the release's pods | `Decided`: excused |
+//! | any | lack the same Secret or ConfigMap as the release's | `Decided`: excused |
 //! | `BothFail` | still fail when the release's pods have gone | `PreviousFailsAlone` |
 //! | `BothFail` | serve for a bake's time | `Decided`: excused |
 //! | `Undecided`, `PreviousFailsAlone` | serve for a bake's time | `Decided`: to blame |
@@ -27,12 +28,15 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::comparison;
 use crate::{
+    advice::failure,
     block::Block,
     history::{
         Evidence, end_time, excuse, from_release_name, has_failed, healthy_since, is_healthy,
         is_system, last_activation, reason, succeeded_time, tag,
     },
-    judge::{Comparison, ContainerFacts, PodFacts, PodSample, health, is_environmental, pods},
+    judge::{
+        Comparison, ContainerFacts, PodFacts, PodSample, Problem, health, is_environmental, pods,
+    },
     plan::{
         Step,
         common::objects::{update_release, write_block},
@@ -153,13 +157,23 @@ impl SecondLook<'_> {
     /// nothing new to store.
     fn revise(&self, stored: &Comparison, findings: &mut Findings) -> Option<Comparison> {
         let state = State::from_stored(stored);
+        let target = self.target;
+        // Since the Rollback, the "new" pods are those of the previous version.
+        let all_pods = target.pods().unwrap_or_default();
+
+        // This also overturns a finding from old pods, which did not have to start.
+        let is_blamed = state == State::Undecided || stored.did_worse();
+        if is_blamed && !stored.release.crashed {
+            let lacking =
+                PodSample::from_pods(pods::new_pods(all_pods), |pod| self.lacks_the_same(pod));
+            if lacking.failed > 0 {
+                return Some(conclude(stored, AtFaultReason::PreviousFailedToo, lacking));
+            }
+        }
         if state == State::Decided {
             return None;
         }
-        let target = self.target;
 
-        // Since the Rollback, the "new" pods are those of the previous version.
-        let all_pods = target.pods().unwrap_or_default();
         let previous_now =
             PodSample::from_pods(pods::new_pods(all_pods), |pod| pod.is_failing(self.rolled_back));
 
@@ -182,6 +196,15 @@ impl SecondLook<'_> {
             return None;
         }
         self.compare_before_bake_ends(stored, all_pods, previous_now, findings)
+    }
+
+    /// Whether a pod lacks the Secret or ConfigMap that the release's failure names.
+    fn lacks_the_same(&self, pod: &PodFacts) -> bool {
+        let Some(failure) = failure(self.release) else { return false };
+        pod.containers.iter().any(|container| {
+            container.problem() == Some(Problem::Config)
+                && container.message.as_ref().is_some_and(|message| failure.contains(message))
+        })
     }
 
     /// What the pods show before the previous version has served for a bake's time.
@@ -267,8 +290,8 @@ impl SecondLook<'_> {
     /// Whether the previous version's rollout has failed, although its pods could start.
     fn has_previous_failed(&self, previous_now: &PodSample, stored: &Comparison) -> bool {
         let not_started = reason(self.previous, CONTAINERS_STARTED);
-        // A missing image or Secret of the previous version says nothing about the release, so it
-        // counts as a failure to start even with `fail-fast`.
+        // An image or a Secret that only the previous version lacks says nothing about the release,
+        // so it counts as a failure to start even with `fail-fast`.
         let fail_fast = false;
         let has_started = reason(self.previous, "Healthy")
             .is_some_and(|cause| !is_environmental(cause, not_started, fail_fast));

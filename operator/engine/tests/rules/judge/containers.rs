@@ -81,6 +81,8 @@ fn restarted(count: i32, second: i64) -> RolloutFacts {
     "pod a app CreateContainerError: no command specified")]
 #[case::busy_runtime(json!({ "state": waits("CreateContainerError", "context deadline exceeded") }), 46, true,
     "pod a app CreateContainerError: context deadline exceeded")]
+#[case::unknown_reason(json!({ "state": waits("ImageInspectError", "short name") }), 31, true,
+    "pod a app ImageInspectError: short name")]
 #[case::root(json!({ "state": waits("CreateContainerConfigError", "container has runAsNonRoot") }), 31, false,
     "pod a app CreateContainerConfigError: container has runAsNonRoot")]
 #[case::no_secret(json!({ "state": waits("CreateContainerConfigError", "secret not found") }), 31, true,
@@ -111,6 +113,33 @@ fn a_failure_keeps_its_cause(
     let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
     assert_eq!(failure.message, cause);
     assert_eq!(is_environmental(failure.reason, failure.not_started, false), is_temporary);
+}
+
+/// The container was restarted at second 1,000, after a run of 100 seconds, and is unready now.
+#[rstest]
+#[case::not_ready_since(1, 1_000, true)]
+#[case::reported_a_moment_later(1, 1_002, true)]
+#[case::ready_since(1, 1_060, false)]
+#[case::ready_within_a_crash_loop(4, 1_060, true)]
+#[case::ready_for_longer_than_a_crash_loop_would_be(4, 1_300, false)]
+fn an_exit_is_a_problem_until_the_container_has_been_ready(
+    #[case] restarts: i32,
+    #[case] unready_since: i64,
+    #[case] is_crash: bool,
+) {
+    let exit = json!({ "exitCode": 137, "startedAt": at(900), "finishedAt": at(1_000) });
+    let pod = json!({ "status": {
+        "startTime": at(1),
+        "conditions": [{ "type": "Ready", "status": "False", "lastTransitionTime": at(unready_since) }],
+        "containerStatuses": [{
+            "name": "app", "restartCount": restarts, "lastState": { "terminated": exit },
+            "state": { "running": { "startedAt": at(1_000) } },
+        }],
+    } });
+
+    let facts = PodFacts::from_pod(&serde_json::from_value(pod).unwrap(), true);
+
+    assert_eq!(facts.containers[0].problem().is_some(), is_crash);
 }
 
 #[rstest]

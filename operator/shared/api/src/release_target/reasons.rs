@@ -294,6 +294,9 @@ named_values! {
         /// The annotations of the group's members differ, as they do for a moment during `helm
         /// upgrade`. No update starts, and after a minute the members stall with `GroupMismatch`.
         GroupDiffers = "GroupDiffers",
+        /// The pods of another member of the group have a problem. The message names the member
+        /// that is worst off, and the cause.
+        MemberFails = "MemberFails",
         /// A container keeps crashing, either during a rollout while the old pods still serve, or
         /// after the `bake` time.
         CrashLoop = "CrashLoop" => [PodLogs],
@@ -316,10 +319,13 @@ named_values! {
         /// A Deployment with the strategy `Recreate` has only pods left that have ended, and
         /// Kubernetes creates no new ones.
         OnlyEndedPods = "OnlyEndedPods" => [Why],
+        /// Too few pods are available, and the workload's status does not say since when. The wait
+        /// for the alarm counts from this note's time.
+        PodsMissing = "PodsMissing",
         /// Pods fail or are missing. The message quotes what the status of the pods or of the
         /// workload reports.
         PodProblem = "PodProblem" => [Why],
-        /// A container fails that Belay does not update, and none fails that it does update.
+        /// A container fails that Belay does not update, and those that it does update are ready.
         OtherContainerFails = "OtherContainerFails" => [Why],
         /// A container keeps exiting with code 0, which the kubelet treats like a crash.
         ContainerExits = "ContainerExits" => [Why],

@@ -247,7 +247,7 @@ fn from_progress(evidence: &Evidence<'_>) -> Option<Cause> {
 /// The error that the pods or the workload report, if they report one.
 fn from_pods(evidence: &Evidence<'_>) -> Option<Cause> {
     if let Some(pod) = &evidence.pods.troubled {
-        return Some(from_pod(pod));
+        return Some(from_pod(pod, &evidence.pods.with_unready(pod.line.log_line())));
     }
 
     let fault = evidence.pods.fault()?;
@@ -264,10 +264,10 @@ fn from_pods(evidence: &Evidence<'_>) -> Option<Cause> {
     Some(Cause { explanation, ..cause.with_message(&fault.to_string()) })
 }
 
-fn from_pod(pod: &TroubledPod) -> Cause {
+fn from_pod(pod: &TroubledPod, message: &str) -> Cause {
     let step = if pod.cannot_pull() { UpdateStep::Image } else { UpdateStep::Rollout };
     let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, step, &pod.line.status);
-    Cause { explanation: pod.explanation(), ..cause.with_message(&pod.line.log_line()) }
+    Cause { explanation: pod.explanation(), ..cause.with_message(message) }
 }
 
 /// Outside a rollout, only the target's state says that its pods are starting.

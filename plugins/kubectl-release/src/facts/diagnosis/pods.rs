@@ -67,12 +67,17 @@ impl PodFindings {
         self.troubled.is_some() || self.fault().is_some() || self.noted.is_some()
     }
 
-    /// Whether the error is that pods are not created at all.
+    /// Whether the error is that pods are not created at all, or are lost.
     pub fn are_missing(&self) -> bool {
         self.troubled.is_none()
             && matches!(
                 self.cause,
-                Some(PodCause::NotCreated { .. } | PodCause::OnlyEndedPods { .. })
+                Some(
+                    PodCause::NotCreated { .. }
+                        | PodCause::OnlyEndedPods { .. }
+                        | PodCause::Ended { .. }
+                        | PodCause::NodeLost { .. }
+                )
             )
     }
 
@@ -93,13 +98,22 @@ impl PodFindings {
             (Some(fault @ PodCause::NotCreated { .. }), _) | (Some(fault), None) => {
                 Some(fault.to_string())
             }
-            (Some(_), Some(pod)) => Some(pod.line.sentence()),
+            (Some(_), Some(pod)) => Some(self.with_unready(pod.line.sentence())),
             (None, Some(pod)) => (!message.contains(&pod.line.name)).then(|| pod.line.sentence()),
             (None, None) => self.noted.clone().filter(|noted| !message.contains(noted)),
         }
     }
 
-    /// The same, but without an error it says what the missing pods wait for.
+    /// Adds the followed container that is unready to a text about the troubled pod's sidecar.
+    pub(super) fn with_unready(&self, text: String) -> String {
+        match self.cause.as_ref().and_then(PodCause::container) {
+            Some(failing) => failing.with_unready(text),
+            None => text,
+        }
+    }
+
+    /// The same as [`Self::fault_missing_from`], but without an error it says what the missing pods
+    /// wait for.
     pub fn cause_missing_from(&self, message: &str) -> Option<String> {
         if self.has_fault() {
             return self.fault_missing_from(message);
@@ -156,7 +170,8 @@ fn rollout_facts(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Rollo
     let pods = snapshot.pods.value().map(|pods| {
         pods.iter().map(|pod| PodFacts::from_pod(pod, is_new(pod, snapshot, &rollout))).collect()
     });
-    Some(RolloutFacts { pods, ..rollout })
+    let replica_failure = snapshot.pod_refusal.clone().or(rollout.replica_failure);
+    Some(RolloutFacts { pods, replica_failure, ..rollout })
 }
 
 /// Whether a pod comes from the newest revision. If the revisions are unknown, every pod does.

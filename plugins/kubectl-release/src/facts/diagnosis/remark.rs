@@ -19,7 +19,7 @@ const GOOD_TO_KNOW: [Note; 6] = [
 
 /// The notes that appear as the cause, as a next step, as a problem of the setup, or beside the
 /// source.
-const SHOWN_ELSEWHERE: [Note; 18] = [
+const SHOWN_ELSEWHERE: [Note; 19] = [
     Note::ContainerExits,
     Note::ForeignRollout,
     Note::JobRefusedByAdmission,
@@ -31,6 +31,7 @@ const SHOWN_ELSEWHERE: [Note; 18] = [
     Note::Outage,
     Note::PermissionMissing,
     Note::PodProblem,
+    Note::PodsMissing,
     Note::ProxyRefusesPassword,
     Note::PullSecretMissing,
     Note::PullSecretsForbidden,

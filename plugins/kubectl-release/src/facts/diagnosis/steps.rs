@@ -89,6 +89,8 @@ pub(super) fn find(
         proposed.extend(for_cause(evidence, &adviser, cause));
         if can_end_failing_update(evidence) && !is_incident(evidence) {
             let lead = if evidence.pods.troubled.is_some() { GO_BACK } else { GO_BACK_IF_SLOW };
+            // A step is shown only once, and this one must follow its condition.
+            proposed.retain(|step| !step.is(NextStep::RollBack));
             proposed.extend([Suggestion::Warning(lead.to_owned()), NextStep::RollBack.into()]);
         }
     }

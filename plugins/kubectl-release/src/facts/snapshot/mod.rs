@@ -15,6 +15,7 @@ use belay_api::{
 use belay_engine::{
     advice::{Placeholders, Suggestion},
     annotations::target_name,
+    judge::ReplicaFailure,
     plan::is_from_pipeline,
     slim::Pod,
 };
@@ -83,6 +84,8 @@ pub struct Snapshot {
     pub members: Vec<Self>,
     /// The Job of the migration that stops the next version, if that exists.
     pub migration_job: Option<MigrationJob>,
+    /// Why a StatefulSet cannot create a pod, if its Events could be read and say so.
+    pub pod_refusal: Option<ReplicaFailure>,
     /// Its autoscaler, if that is known to want more replicas than it may have.
     pub autoscaler_at_maximum: Option<AtMaximum>,
     /// The notes about workloads that ran the same image as this one, and now run another version.

@@ -6,12 +6,12 @@ mod events;
 mod pods;
 mod world;
 
-use belay_api::{AnnotationPrefix, target::StalledReason};
-use belay_engine::notification::EventKind;
+use belay_api::{AnnotationPrefix, reasons::BlockedReason, target::StalledReason};
+use belay_engine::{judge::ReplicaFailure, notification::EventKind};
 use rstest::rstest;
 
 use self::{
-    pods::{NO_NODE, NO_PULL, NO_QUOTA, NO_SECRET, Way},
+    pods::{NO_DISK, NO_NAME, NO_NODE, NO_PULL, NO_QUOTA, NO_SECRET, NODE, Way},
     world::World,
 };
 use super::Diagnosis;
@@ -51,7 +51,7 @@ fn expected(way: Way) -> Expected {
         Way::Crash | Way::BothCrash => {
             ("exit code 3 (Error)", "kubectl logs web-new -n shop -c main --previous", true)
         }
-        Way::SidecarCrashes => {
+        Way::SidecarCrashes | Way::SidecarCrashesBesideUnready => {
             ("exit code 1 (Error)", "kubectl logs web-new -n shop -c envoy --previous", true)
         }
         Way::OutOfMemory => ("OOMKilled", "check the container's memory limit", true),
@@ -59,7 +59,10 @@ fn expected(way: Way) -> Expected {
         Way::FailedPull => (NO_PULL, "check the image and the pull secret", false),
         Way::Quota => (NO_QUOTA, "raise the quota", false),
         Way::NoNode => (NO_NODE, "add capacity", false),
-        Way::NeverReady => ("ready", "", true),
+        Way::NeverReady | Way::UnreadyAfterOldRestart => ("ready", "", true),
+        Way::Evicted => (NO_DISK, "check the pod's requests and limits", true),
+        Way::NodeLost => (NODE, "check that node", false),
+        Way::UnknownReason => (NO_NAME, "", false),
         Way::NoPod => ("2 pods that have ended", DELETE_PODS, false),
         Way::SlowStop => ("the old pod web-old to stop", "", false),
     };
@@ -167,11 +170,15 @@ impl Report {
             let rollback = self.position_of_step("kubectl release rollback");
             assert!(rollback.is_none_or(|rollback| own_step < rollback), "{shown}");
         }
+        assert!(steps.last().is_none_or(|last| !last.ends_with(':')), "{shown}");
         let reads_log = self.position_of_step("kubectl logs").or(self.position_of_step("the log"));
         assert!(has_log || reads_log.is_none(), "{shown}");
 
-        if way == Way::BothCrash {
+        if matches!(way, Way::BothCrash | Way::SidecarCrashesBesideUnready) {
             assert_names_main_first(cause);
+        }
+        if way == Way::UnreadyAfterOldRestart {
+            assert!(!shown.contains("OOMKilled") && !shown.contains("--previous"), "{shown}");
         }
         assert!(way == Way::SidecarCrashes || !shown.contains(CANNOT_HELP), "{shown}");
     }
@@ -192,7 +199,7 @@ fn alarms(world: &World) -> Vec<String> {
 fn check(way: Way, moment: Moment) {
     let mut world = fail(way, moment);
     // A pod that has been unready for only some seconds is still starting.
-    if way == Way::NeverReady {
+    if matches!(way, Way::NeverReady | Way::UnreadyAfterOldRestart) {
         world.pass(20);
     }
     Report::new(&world).assert_names_cause(way);
@@ -211,7 +218,7 @@ fn check(way: Way, moment: Moment) {
     let alarms = alarms(&world);
     let [alarm] = alarms.as_slice() else { panic!("{alarms:#?}") };
     assert!(alarm.contains(expected(way).quote), "{alarm}");
-    if way == Way::BothCrash {
+    if matches!(way, Way::BothCrash | Way::SidecarCrashesBesideUnready) {
         assert_names_main_first(alarm);
     }
 
@@ -241,7 +248,12 @@ fn the_cause_stays_in_sight(
         Way::NoNode,
         Way::NeverReady,
         Way::SidecarCrashes,
-        Way::BothCrash
+        Way::BothCrash,
+        Way::SidecarCrashesBesideUnready,
+        Way::UnreadyAfterOldRestart,
+        Way::Evicted,
+        Way::NodeLost,
+        Way::UnknownReason
     )]
     way: Way,
     #[values(
@@ -282,6 +294,75 @@ fn only_ended_pods_raise_the_alarm_before_the_deadline(
     world.pass(4 * MINUTE);
     assert_eq!(alarms(&world).len(), count, "{:#?}", world.chat);
     assert!(world.snapshot().rollbacks.items().is_empty());
+}
+
+#[rstest]
+#[case::crash(Way::Crash, true)]
+#[case::failed_pull(Way::FailedPull, true)]
+#[case::never_ready(Way::NeverReady, true)]
+#[case::unready(Way::UnreadyAfterOldRestart, true)]
+#[case::missing_secret(Way::MissingSecret, false)]
+#[case::quota(Way::Quota, false)]
+#[case::no_node(Way::NoNode, false)]
+#[case::evicted(Way::Evicted, false)]
+#[case::node_lost(Way::NodeLost, false)]
+#[case::unknown_reason(Way::UnknownReason, false)]
+fn a_policy_acts_only_if_another_image_may_help(#[case] way: Way, #[case] acts: bool) {
+    let mut world = updated();
+    world.add_policy();
+    world.break_pod(way);
+
+    world.pass(15 * MINUTE);
+
+    assert_eq!(alarms(&world).len(), 1, "{:#?}", world.chat);
+    assert_eq!(world.snapshot().rollbacks.items().len(), usize::from(acts));
+}
+
+#[rstest]
+fn a_pod_that_starts_after_such_an_outage_gets_its_deadline(
+    #[values(Way::Quota, Way::NodeLost, Way::MissingSecret)] way: Way,
+) {
+    let mut world = updated();
+    world.add_policy();
+    world.break_pod(way);
+    world.pass(15 * MINUTE);
+
+    world.break_pod(Way::NeverReady);
+    world.pass(9 * MINUTE);
+    assert!(world.snapshot().rollbacks.items().is_empty());
+
+    world.pass(MINUTE);
+    assert_eq!(world.snapshot().rollbacks.items().len(), 1);
+}
+
+#[rstest]
+#[case::the_rollback_lacks_it_too(Some(Way::MissingSecret), BlockedReason::BlockedTemporarily)]
+#[case::the_rollback_works(None, BlockedReason::RolloutFailed)]
+fn with_fail_fast_only_the_rollback_excuses_a_missing_secret(
+    #[case] rollback: Option<Way>,
+    #[case] expected: BlockedReason,
+) {
+    let mut world = World::new();
+    world.annotate("fail-fast", "true");
+    world.doom(Some(Way::MissingSecret));
+    world.publish("v1.1.0");
+    world.doom(rollback);
+
+    world.pass(10 * MINUTE);
+
+    assert_eq!(world.status.unwrap().blocked[0].reason.known(), Some(expected));
+}
+
+#[test]
+fn the_refusal_of_a_stateful_sets_pod_comes_from_its_event() {
+    let mut world = updated();
+    world.break_pod(Way::NeverReady);
+    let message = "pods \"web-0\" is forbidden: maximum cpu usage per Container is 1".to_owned();
+    let refusal = ReplicaFailure { reason: "FailedCreate".to_owned(), message: message.clone() };
+    let snapshot =
+        Snapshot { pods: Fact::Known(Vec::new()), pod_refusal: Some(refusal), ..world.snapshot() };
+
+    assert_eq!(Report::from_snapshot(&snapshot, &world).cause, message);
 }
 
 /// A crash loop may take the whole deadline while old pods serve.

@@ -8,6 +8,9 @@ pub(super) const NO_SECRET: &str = r#"secret "login" not found"#;
 pub(super) const NO_PULL: &str = "dial tcp: i/o timeout";
 pub(super) const NO_NODE: &str = "0/3 nodes are available: 3 Insufficient cpu.";
 pub(super) const NO_QUOTA: &str = r#"pods "web-x" is forbidden: exceeded quota: compute"#;
+pub(super) const NO_DISK: &str = "Pod ephemeral local storage usage exceeds the total limit";
+pub(super) const NO_NAME: &str = "short name mode is enforcing";
+pub(super) const NODE: &str = "worker-7";
 
 /// The seconds between two restarts of a container that crashes.
 const CRASH_CYCLE: i64 = 30;
@@ -27,6 +30,15 @@ pub(super) enum Way {
     SlowStop,
     SidecarCrashes,
     BothCrash,
+    /// The sidecar crashes, and the followed container runs without being ready.
+    SidecarCrashesBesideUnready,
+    /// The container ran out of memory once, has served since, and is now unready.
+    UnreadyAfterOldRestart,
+    /// Each pod is evicted before it is ready, and replaced.
+    Evicted,
+    NodeLost,
+    /// The container waits for a reason that Belay does not know.
+    UnknownReason,
 }
 
 /// The status of a pod that began to fail in this way at `since`, or that works.
@@ -42,6 +54,28 @@ pub(super) fn status(way: Option<Way>, since: i64, now: i64) -> Value {
             });
             return json!({ "phase": "Pending", "conditions": [scheduled] });
         }
+        Some(Way::NodeLost) => {
+            let conditions = json!([
+                { "type": "ContainersReady", "status": "True" },
+                { "type": "Ready", "status": "False", "lastTransitionTime": at(since) },
+            ]);
+            let mut last_reported = status(None, since, now);
+            last_reported["conditions"] = conditions;
+            return last_reported;
+        }
+        Some(Way::UnreadyAfterOldRestart) => {
+            let restarted = since - 120;
+            let mut unready = status(Some(Way::NeverReady), restarted, now);
+            unready["conditions"][0]["lastTransitionTime"] = json!(at(since));
+            let main = &mut unready["containerStatuses"][1];
+            main["restartCount"] = 1.into();
+            main["lastState"] = json!({ "terminated": { "exitCode": 137, "reason": "OOMKilled" } });
+            return unready;
+        }
+        Some(Way::UnknownReason) => [sidecar, waiting("ImageInspectError", NO_NAME)],
+        Some(Way::SidecarCrashesBesideUnready) => {
+            [crash("envoy", 1, "Error"), running("main", false, since)]
+        }
         Some(Way::Crash) => [sidecar, crash("main", 3, "Error")],
         Some(Way::OutOfMemory) => [sidecar, crash("main", 137, "OOMKilled")],
         Some(Way::MissingSecret) => [sidecar, waiting("CreateContainerConfigError", NO_SECRET)],
@@ -52,7 +86,7 @@ pub(super) fn status(way: Option<Way>, since: i64, now: i64) -> Value {
             let message = format!("Back-off pulling image: ErrImagePull: {NO_PULL}");
             [sidecar, waiting("ImagePullBackOff", &message)]
         }
-        Some(Way::NeverReady) => [sidecar, running("main", false, since)],
+        Some(Way::NeverReady | Way::Evicted) => [sidecar, running("main", false, since)],
         Some(Way::SidecarCrashes) => [crash("envoy", 1, "Error"), running("main", true, since)],
         Some(Way::BothCrash) => [crash("envoy", 1, "Error"), crash("main", 3, "Error")],
         None | Some(Way::Quota | Way::NoPod | Way::SlowStop) => {
@@ -72,7 +106,7 @@ pub(super) fn status(way: Option<Way>, since: i64, now: i64) -> Value {
 }
 
 pub(super) fn evicted() -> Value {
-    json!({ "phase": "Failed", "reason": "Evicted", "message": "The node was low on memory." })
+    json!({ "phase": "Failed", "reason": "Evicted", "message": NO_DISK })
 }
 
 fn container(name: &str, state: &Value) -> Value {

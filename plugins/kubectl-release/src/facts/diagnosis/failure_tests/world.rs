@@ -26,7 +26,7 @@ use serde_json::{Value, from_value, json};
 
 use super::{
     events::events_between,
-    pods::{self, NO_QUOTA, Way},
+    pods::{self, NO_QUOTA, NODE, Way},
 };
 use crate::facts::{
     diagnosis::tests::at,
@@ -37,6 +37,8 @@ use crate::facts::{
 const START: i64 = 1_800_000_000;
 /// How often Kubernetes reports, in seconds.
 const TICK: usize = 10;
+/// How long a pod runs before it is evicted, in seconds.
+const EVICTED_AFTER: i64 = 20;
 
 /// A pod template that the Deployment has had.
 struct Template {
@@ -134,6 +136,10 @@ impl World {
         self.keeps_old_pod = true;
     }
 
+    pub(super) fn annotate(&mut self, name: &str, value: &str) {
+        self.annotations.insert(format!("belay.dev/{name}"), value.to_owned());
+    }
+
     /// The pods of all later templates fail.
     pub(super) fn doom(&mut self, way: Option<Way>) {
         self.next_way = way;
@@ -217,7 +223,7 @@ impl World {
 
     fn pod_spec(&self, revision: usize) -> Value {
         let Template { image, memory, .. } = &self.templates[revision - 1];
-        json!({ "containers": [
+        json!({ "nodeName": NODE, "containers": [
             { "name": "main", "image": image, "resources": { "limits": { "memory": memory } } },
             { "name": "envoy", "image": "envoy:1" },
         ] })
@@ -255,6 +261,17 @@ impl World {
                 let mut old = pod("web-old", START, pods::status(None, START, self.now));
                 old["metadata"]["deletionTimestamp"] = json!(at(self.since + 300));
                 vec![old]
+            }
+            Some(Way::Evicted) => {
+                let evictions = (self.now - self.since) / EVICTED_AFTER;
+                let created = |number| self.since + number * EVICTED_AFTER;
+                let evicted = (0..evictions).map(|number| {
+                    pod(&format!("web-new-{number}"), created(number), pods::evicted())
+                });
+                let last = created(evictions);
+                evicted
+                    .chain([pod("web-new", last, pods::status(self.way, last, self.now))])
+                    .collect()
             }
             way => vec![pod("web-new", self.since, pods::status(way, self.since, self.now))],
         };
@@ -347,7 +364,9 @@ impl World {
         let pods = if self.are_pods_pending {
             Read::Unknown { reason: "not listed yet".to_owned(), read: now }
         } else {
-            let is_new = |pod: &Pod| pod.metadata.name.as_deref() == Some("web-new");
+            let is_new = |pod: &Pod| {
+                pod.metadata.name.as_ref().is_some_and(|name| name.starts_with("web-new"))
+            };
             Read::known(
                 self.pods().iter().map(|pod| PodFacts::from_pod(pod, is_new(pod))).collect(),
                 now,
