@@ -6,7 +6,7 @@
 //! [`Meaning`].
 
 use belay_api::{Release, gates::Verdict, reasons::ActiveReason};
-use belay_workload::{is_helm, loan::BORROWER};
+use belay_workload::{is_helm, is_kubectl, loan::BORROWER};
 use jiff::Timestamp;
 
 use crate::{
@@ -158,11 +158,14 @@ fn interpret_tool<'a>(
     let replaced = unrepaired_release(target, &replaced).unwrap_or(replaced);
     let replaced_rank = target.rank(replaced.release);
     let change = ForeignChange { replaced, manager, method: Method::Tool };
-    if repeats_a_persons_choice(target, &change.replaced) {
+    let acceptance = target.why_image_is_wanted();
+    // kubectl's server-side apply has the same name as a person's `rollout undo`.
+    let is_accepted_in_pipe = acceptance.is_some() && is_kubectl(manager);
+    if !is_accepted_in_pipe && repeats_a_persons_choice(target, &change.replaced) {
         return Meaning::Choice(change);
     }
 
-    if let Some(acceptance) = target.why_image_is_wanted() {
+    if let Some(acceptance) = acceptance {
         // A chart that moves to another repository brings its old tag along unasked, so a lower
         // version there is no rollback.
         let is_lower = acceptance == Began::Accepted
