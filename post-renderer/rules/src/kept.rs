@@ -167,7 +167,7 @@ impl KeptImage {
                 "To go back to the last healthy version, use `kubectl release rollback {target} \
                  {flags}`. To run the {source}'s image, {steps}"
             ),
-            _ if self.chart_tag == ChartTag::Healthy => format!(
+            _ if self.chart_tag == ChartTag::Healthy && self.is_behind_chart() => format!(
                 "The workload was rolled back from that version, so set the {source}'s tag to the \
                  running one. To run the {source}'s image again instead, {steps}"
             ),
@@ -343,12 +343,6 @@ pub fn describe_acceptance(
     let consequence = match (compare(order, chart, running), migration) {
         // The operator brings another repository up to date.
         (Some(Ordering::Less), _) if repository(chart) != repository(running) => String::new(),
-        // The operator cannot see this option, and may take the apply for an unchanged file's.
-        (Some(Ordering::Less), _) if settings.applier == Applier::Kubectl => {
-            ". Belay undoes that if it looks like an unchanged file, so to go back for certain, use \
-             `kubectl release rollback`"
-                .to_owned()
-        }
         (Some(Ordering::Less), _) => {
             ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
         }

@@ -56,11 +56,16 @@ impl<'a> Downgrade<'a> {
         settings: &Settings,
     ) -> Refusal {
         let Self { chart, running, .. } = self;
+        let source = settings.applier.source();
+        let relation = match settings.applier {
+            Applier::Helm => "which the chart drops",
+            Applier::Kubectl => "whose manifest had the same image",
+        };
         Refusal {
             object: workload,
             problem: format!(
-                "it would start with the chart's {chart}, but {dropped}, which the chart drops, \
-                 runs {running}"
+                "it would start with the {source}'s {chart}, but {dropped}, {relation}, runs \
+                 {running}"
             ),
             fix: format!(
                 "To keep that version, {}",

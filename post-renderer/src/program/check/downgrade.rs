@@ -1,15 +1,23 @@
 //! Finds the workloads that would start on the chart's older version, because `belay` keeps no
 //! image for them.
 
-use belay_api::{TargetName, annotations::AnnotationKey};
+use std::collections::BTreeMap;
+
+use belay_api::annotations::AnnotationKey;
+use belay_ownership::Ownership;
 use belay_render_rules::{
-    ImageDecision,
+    FetchError, ImageDecision,
     history::{ChartChange, PreviousObject},
     jobs,
     kept::Following,
     refusal::{Downgrade, Refusal},
+    replicas::ApiKind,
 };
-use belay_workload::WorkloadKind;
+use belay_workload::{
+    WorkloadKind,
+    annotations::{LastApply, Piped},
+};
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use crate::{
@@ -59,16 +67,10 @@ fn check_unfollowed(
     })?;
 
     let is_left = workload.upcoming_annotation(AnnotationKey::Repo).is_none();
-    let target = match live.annotation(AnnotationKey::Target) {
-        Some(given) => Some(given.to_owned()),
-        None => TargetName::default_for(workload.scanned.kind.as_str(), workload.name())
-            .ok()
-            .map(|name| name.to_string()),
-    };
     Some(downgrade.refuse_unfollowed(
         workload.to_string(),
         workload.namespace,
-        target.filter(|_| is_left).as_deref(),
+        workload.live_target_name().filter(|_| is_left).as_deref(),
         &run.context.cli.annotation_prefix.key(AnnotationKey::Repo),
         &run.settings,
     ))
@@ -82,12 +84,16 @@ pub(super) fn find_renamed(
     decisions: &Decisions<'_>,
     report: &mut Report,
 ) -> Vec<Refusal> {
-    let Ok(history) = &run.revisions.history else { return Vec::new() };
     let created: Vec<_> =
         pods_without_acceptance(run, decisions).filter(|pod| pod.workload.is_missing()).collect();
     if created.is_empty() {
         return Vec::new();
     }
+    let history = match &run.revisions.history {
+        Ok(history) => history,
+        Err(_) if run.is_pipe => return find_renamed_in_pipe(run, reader, &created, report),
+        Err(_) => return Vec::new(),
+    };
 
     let (deleted, references): (Vec<_>, Vec<_>) = history
         .current_objects()
@@ -105,12 +111,62 @@ pub(super) fn find_renamed(
                     .extend(created.iter().find_map(|pod| compare(run, pod, stored, &live.value)));
             }
             Ok(_) => {}
-            Err(why) => report.hint([format!(
-                "whether a renamed workload goes back to an older version is unknown: {why}"
-            )]),
+            Err(why) => report.hint([describe_failed_read(&why)]),
         }
     }
     refusals
+}
+
+fn describe_failed_read(why: &FetchError) -> String {
+    format!("whether a renamed workload goes back to an older version is unknown: {why}")
+}
+
+/// A pipe has no list of its earlier objects. So the workload from before a rename is one that this
+/// input lacks, and whose file had the same image.
+fn find_renamed_in_pipe(
+    run: &Run<'_>,
+    reader: &Reader,
+    created: &[&PodVerdicts<'_>],
+    report: &mut Report,
+) -> Vec<Refusal> {
+    let mut lists = BTreeMap::new();
+    let mut refusals = Vec::new();
+    for pod in created.iter().filter(|pod| pod.workload.target_key().is_some()) {
+        let kind = pod.workload.scanned.kind;
+        let namespace = pod.workload.namespace;
+        let resource =
+            ApiKind { api_version: kind.api_version(), kind: kind.as_str(), plural: kind.plural() };
+
+        match lists.entry((kind, namespace)).or_insert_with(|| reader.list(resource, namespace)) {
+            Ok(listed) => refusals.extend(listed.iter().find_map(|live| {
+                let is_dropped = is_deleted_workload(run, ObjectRef::from_object(live, namespace));
+                if is_dropped { compare_files(run, pod, live) } else { None }
+            })),
+            Err(why) => report.hint([describe_failed_read(why)]),
+        }
+    }
+    refusals
+}
+
+/// Compares the images of a workload that kubectl creates with those of a `live` one that the
+/// operator has updated.
+fn compare_files(run: &Run<'_>, created: &PodVerdicts<'_>, live: &Value) -> Option<Refusal> {
+    let prefix = &run.context.cli.annotation_prefix;
+    let annotations = BTreeMap::deserialize(&live["metadata"]["annotations"]).ok()?;
+    if !annotations.contains_key(&prefix.key(AnnotationKey::Release)) {
+        return None;
+    }
+    let ownership = Ownership::from_value(&live["metadata"]["managedFields"]).ok()?;
+    let file = Piped::parse(LastApply::find(&annotations, &ownership, prefix.as_str())?.piped()?)?;
+
+    let kind = created.workload.scanned.kind;
+    let downgrade = created.containers().find_map(|(container, verdict)| {
+        let image = verdict.decision.image().or(container.image.as_deref())?.trim();
+        let (name, _) = file.images.iter().find(|(_, in_file)| *in_file == image)?;
+        let running = kind.image_path(name).value_in(live)?.as_str()?;
+        Downgrade::find(image, running, &created.order)
+    })?;
+    Some(refuse_rename(run, created, downgrade, live))
 }
 
 /// With `--accept-image`, the user has asked for the chart's version.
@@ -148,7 +204,16 @@ fn compare(
         belays.find_map(|running| Downgrade::find(chart, running.image, order))
     })?;
 
-    let ObjectRef { kind, namespace, name, .. } = ObjectRef::from_object(live, "");
+    Some(refuse_rename(run, created, downgrade, live))
+}
+
+fn refuse_rename(
+    run: &Run<'_>,
+    created: &PodVerdicts<'_>,
+    downgrade: Downgrade<'_>,
+    dropped: &Value,
+) -> Refusal {
+    let ObjectRef { kind, namespace, name, .. } = ObjectRef::from_object(dropped, "");
     let dropped = format!("{kind} {name}");
-    Some(downgrade.refuse_rename(workload.to_string(), &dropped, namespace, &run.settings))
+    downgrade.refuse_rename(created.workload.to_string(), &dropped, namespace, &run.settings)
 }

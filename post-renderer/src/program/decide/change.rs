@@ -11,8 +11,8 @@ use crate::{
     scan::Container,
 };
 
-/// Whether the chart has changed a container's image since the deployed revision. A change to
-/// `live`, if that is given, does not count.
+/// Whether the chart has changed a container's image since the deployed revision, or the file since
+/// the last pipe. A change to `live`, if that is given, does not count.
 pub(crate) fn change_in_chart(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
@@ -24,7 +24,8 @@ pub(crate) fn change_in_chart(
     if Some(chart) == live {
         return ChartChange::No;
     }
-    if !run.context.is_deploying() && run.observed.newest_record().is_err() {
+    let has_history = run.observed.newest_record().is_ok() || workload.earlier_file().is_some();
+    if !run.context.is_deploying() && !has_history {
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.
         let is_higher =
@@ -32,11 +33,9 @@ pub(crate) fn change_in_chart(
         return if is_higher { ChartChange::Yes } else { ChartChange::No };
     }
 
-    let previous = match &workload.previous {
-        Ok(previous) => previous,
-        Err(why) => return ChartChange::Unknown(why.to_string()),
+    let change_of = |name| {
+        workload.change_of(name, chart).unwrap_or_else(|why| ChartChange::Unknown(why.to_string()))
     };
-    let change_of = |name| previous.change_of(&workload.scanned.kind.image_path(name), chart);
 
     // A new container has no earlier image. It counts as unchanged if another one in its pod is.
     let is_new = workload.live_image(container).is_none();

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::annotations::AnnotationKey;
-use belay_render_rules::{kept::Following, replicas};
+use belay_render_rules::replicas;
 use belay_workload::annotations::Piped;
 use memchr::memmem::Finder;
 use serde_json::Map;
@@ -72,14 +72,13 @@ pub(super) fn add(
 fn describe_file(workload: &Workload<'_>, decisions: &Decisions<'_>) -> Piped {
     let replicas = workload.scanned.replicas.as_ref().and_then(|text| text.parse().ok());
     let mut piped = Piped { replicas, ..Piped::default() };
+    if workload.followed_containers().next().is_none() {
+        return piped;
+    }
 
     let pod = decisions.pods.iter().find(|pod| pod.workload.key == workload.key);
     for (container, verdict) in pod.into_iter().flat_map(PodVerdicts::containers) {
         let Some(image) = container.image.as_deref().map(str::trim) else { continue };
-        if workload.following(container) == Following::No {
-            continue;
-        }
-
         piped.images.insert(container.full_name(), image.to_owned());
         if verdict.is_accepted {
             piped.accepted.insert(image.to_owned());

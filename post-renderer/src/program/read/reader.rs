@@ -102,7 +102,7 @@ impl Reader {
     }
 
     /// Lists a kind in a namespace.
-    pub(super) fn list(
+    pub(crate) fn list(
         &self,
         resource: ApiKind<'_>,
         namespace: &str,

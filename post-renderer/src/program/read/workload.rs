@@ -227,8 +227,16 @@ impl<'a> Workload<'a> {
         if !is_followed {
             return None;
         }
+        self.name_target(self.upcoming_annotation(AnnotationKey::Target))
+    }
 
-        if let Some(given) = self.upcoming_annotation(AnnotationKey::Target) {
+    /// The name that its target has now, if it exists.
+    pub(crate) fn live_target_name(&self) -> Option<String> {
+        self.name_target(self.live()?.annotation(AnnotationKey::Target))
+    }
+
+    fn name_target(&self, given: Option<&str>) -> Option<String> {
+        if let Some(given) = given {
             return Some(given.to_owned());
         }
         let name = TargetName::default_for(self.scanned.kind.as_str(), self.scanned.name.as_ref()?);

@@ -86,7 +86,7 @@ async fn what_is_kept_depends_on_the_fields_and_on_what_can_be_read() -> Result<
     ] {
         let ended = belay.env("BELAY_FIELDS", fields).input(CHART).run().await?;
         let report = ended.report();
-        assert_eq!(&without_comments(ended.passed()), expected, "{report}");
+        assert_eq!(&without_marks(ended.passed()), expected, "{report}");
         assert!(report.contains(says), "{says} is not in {report}");
         assert!(!report.contains("hunter") && !report.contains("aHVudGVy"), "{report}");
     }
@@ -190,7 +190,7 @@ async fn a_failed_request_never_resets_the_replicas(
     assert_eq!(asked.count(), 1, "equal numbers need no list of autoscalers");
     belay(2)?.run().await?.refused(&["its autoscalers could not be listed", why]);
     let ended = belay(2)?.arg("--fields=all").run().await?;
-    assert_eq!(without_comments(ended.passed()), with_replicas(5));
+    assert_eq!(without_marks(ended.passed()), with_replicas(5));
     for words in ["the dry run of Deployment web failed", "keeps its live value"] {
         assert!(ended.report().contains(words), "{}", ended.report());
     }
@@ -211,9 +211,11 @@ async fn each_object_is_read_once_and_an_empty_history_is_no_error() -> Result<(
     Ok(())
 }
 
-fn without_comments(output: &[u8]) -> String {
-    let text = String::from_utf8_lossy(output);
-    let piped = r#""belay.dev/piped":"{\"replicas\":2}""#;
-    let text = text.replace(&format!(", \"annotations\": {{{piped}}}"), "");
+/// Removes what `belay` adds to remember the input: its comments, and the annotation `piped`.
+fn without_marks(output: &[u8]) -> String {
+    let piped = r#"{"belay.dev/piped":"{\"replicas\":2}"}"#;
+    let text = String::from_utf8_lossy(output)
+        .replace(&format!("\"annotations\": {piped}, "), "")
+        .replace(&format!("  annotations: {piped}\n"), "");
     text.split_inclusive('\n').filter(|line| !line.starts_with("# belay-chart-value:")).collect()
 }

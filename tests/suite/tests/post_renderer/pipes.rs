@@ -94,8 +94,8 @@ fn unfollowed() -> String {
     FILE.replace("  annotations: {belay.dev/repo: acme/till}\n", "")
 }
 
-const KEPT: &str = r#"{"images":{"app":"till:7.2.0"}}"#;
-const ACCEPTED: &str = r#"{"images":{"app":"till:7.2.0"},"replicas":1,"accepted":["till:7.2.0"]}"#;
+const KEPT: &str = r#"{"images":{"app":"till:7.2.0","proxy":"proxy:1.0.0"}}"#;
+const ACCEPTED: &str = r#"{"images":{"app":"till:7.2.0","proxy":"proxy:1.0.0"},"replicas":1,"accepted":["till:7.2.0"]}"#;
 
 #[rstest]
 #[case::kept(FILE, "", "till:7.2.1", Some(KEPT))]
@@ -195,6 +195,66 @@ async fn an_image_that_a_pipe_has_kept_stays_although_the_operator_never_wrote_i
     for _ in 0..2 {
         pipe.run("apply", FILE).await?;
         assert_eq!(pipe.get("..containers[0].image").await?, "till:7.4.0");
+    }
+    Ok(())
+}
+
+/// The operator has deployed 7.5.0. `earlier` are the tags of the files that were piped before.
+/// Each refusal's way through is then followed.
+#[rstest]
+#[case::a_higher_tag("7.2.0", (":7.2.0", ":7.6.0"), Some("would go on running"))]
+#[case::a_revert("7.2.0 7.5.0", (":7.2.0", ":7.2.0"), Some("would go on running"))]
+#[case::a_commit("7.2.0", (":7.2.0", ":9be01fa"), Some("would go on running"))]
+#[case::a_dropped_annotation("7.2.0", ("belay.dev/repo", "team"), Some("it loses belay.dev/repo"))]
+#[case::a_rename("7.2.0", ("name: till", "name: desk"), Some("Deployment till, whose manifest"))]
+#[case::unchanged("7.2.0", (":7.2.0", ":7.2.0"), None)]
+#[case::a_tag_that_rises_but_lags("7.2.0", (":7.2.0", ":7.3.0"), None)]
+#[case::a_tag_that_falls_from_an_old_one("7.2.0 7.3.0", (":7.2.0", ":7.2.0"), None)]
+#[case::a_renamed_container("7.2.0", ("name: app", "name: main"), None)]
+#[tokio::test]
+async fn a_changed_file_is_refused_if_it_would_run_the_wrong_version(
+    #[case] earlier: &str,
+    #[case] edit: (&str, &str),
+    #[case] refusal: Option<&str>,
+    #[values(CLIENT_SIDE, SERVER_SIDE)] flags: &'static str,
+) -> Result<()> {
+    let pipe = Pipe::new(flags).await?;
+    for tag in earlier.split(' ') {
+        pipe.run("apply", &FILE.replace("7.2.0", tag)).await?;
+        pipe.release.apply_as_operator("till", &["app=till:7.5.0"]).await?;
+    }
+    let mut file = FILE.replace(edit.0, edit.1);
+
+    if let Some(words) = refusal {
+        let way = "write till:7.5.0 into the manifest";
+        let error = pipe.belay(&file, "").await?.refused(&[words, way, "refused this apply"]);
+        assert!(!["Helm", "chart", "upgrade"].iter().any(|word| error.contains(word)), "{error}");
+
+        let image = file.lines().find(|line| line.contains("image: till")).context("no image")?;
+        file = file.replace(image, "        image: till:7.5.0");
+    }
+
+    let output: Value = serde_yaml::from_slice(pipe.belay(&file, "").await?.passed())?;
+    assert_eq!(output["spec"]["template"]["spec"]["containers"][0]["image"], "till:7.5.0");
+    Ok(())
+}
+
+#[rstest]
+#[case::without_belay("")]
+#[case::an_earlier_belay(r#"belay.dev/piped: "true", "#)]
+#[case::an_export(r#"belay.dev/piped: '{"images":{"app":"till:7.2.0"}}', belay.dev/release: r, "#)]
+#[tokio::test]
+async fn without_the_last_file_a_new_tag_gets_only_a_warning(#[case] applied: &str) -> Result<()> {
+    let pipe = Pipe::new(CLIENT_SIDE).await?;
+    pipe.kubectl("apply", FILE.replace("annotations: {", &format!("annotations: {{{applied}")))
+        .await?;
+    pipe.release.apply_as_operator("till", &["app=till:7.5.0"]).await?;
+
+    let raised = pipe.belay(&FILE.replace("7.2.0", "7.6.0"), "").await?;
+    assert!(raised.stderr.contains("7.6.0 is overridden by the live 7.5.0"), "{}", raised.stderr);
+
+    for ended in [raised, pipe.belay(&unfollowed(), "").await?] {
+        assert!(str::from_utf8(ended.passed())?.contains("image: till:7.5.0"), "{}", ended.stderr);
     }
     Ok(())
 }

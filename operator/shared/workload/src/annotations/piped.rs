@@ -17,7 +17,8 @@ use crate::upgrade_mark::names_image;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Piped {
-    /// The file's images of the followed containers.
+    /// The file's images, if Belay follows the workload. All containers are listed, because which of
+    /// them it follows may show only with its first update.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub images: BTreeMap<ContainerName, String>,
     /// The file's replica count, if it has one.
