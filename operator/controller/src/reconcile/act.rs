@@ -300,6 +300,7 @@ fn retry_policy(scope: WriteScope<'_>, step: &Step) -> Retry {
         step,
         Step::SaveStatus { .. }
             | Step::AnnotateWorkload { .. }
+            | Step::ShareSelector { .. }
             | Step::DeletePod { .. }
             | Step::DeleteFailureLog { .. }
             | Step::DeleteTarget { .. }

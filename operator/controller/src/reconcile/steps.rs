@@ -1,7 +1,10 @@
 //! What a plan's step writes, for the log, the metrics and the handling of its result.
 
 use belay_adapters::cluster::WriteScope;
-use belay_engine::plan::{PauseIntent, Precondition, RecordKind, Step};
+use belay_engine::{
+    plan::{PauseIntent, Precondition, RecordKind, Step},
+    workload::WorkloadKind,
+};
 
 use crate::{memory::StepId, stores::Kind};
 
@@ -62,6 +65,7 @@ pub(super) fn written_name<'a>(step: &'a Step, scope: WriteScope<'a>) -> (Option
             Some(Kind::ScaledObject)
         }
         Step::AnnotateWorkload { kind, .. } => kind.parse().ok().map(Kind::Workload),
+        Step::ShareSelector { .. } => Some(Kind::Workload(WorkloadKind::Deployment)),
         Step::WriteJob(_) | Step::DeletePod { .. } => None,
 
         // These steps take the name from their scope.
@@ -97,6 +101,7 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::BlockRelease { .. } => "block-release",
         Step::SaveStatus { .. } => "save-status",
         Step::Annotate { .. } | Step::AnnotateWorkload { .. } => "annotate",
+        Step::ShareSelector { .. } => "share-selector",
         Step::MarkActive { .. } => "mark-active",
         Step::PolicyStatus { .. } => "policy-status",
         Step::CreateAnalysisRun(_) => "create-analysis-run",
@@ -131,6 +136,7 @@ pub(super) fn object_name(step: &Step) -> &str {
         | Step::SaveStatus { name, .. }
         | Step::Annotate { name, .. }
         | Step::AnnotateWorkload { name, .. }
+        | Step::ShareSelector { name, .. }
         | Step::MarkActive { name, .. }
         | Step::RecordMigration { name, .. }
         | Step::PolicyStatus { name, .. }

@@ -415,8 +415,24 @@ impl<'a> SavedSettings<'a> {
         is_needed.then(|| self.new_copy(self.live.clone(), Placement::ReleaseOnly))
     }
 
-    /// The next write that brings the copies up to date. A new copy goes on `release`.
+    /// The next write that prepares for an undo. A new copy goes on `release`.
     pub(super) fn save(&self, release: Option<&Release>) -> Option<Step> {
+        self.update_copies(release).or_else(|| self.share_selector())
+    }
+
+    /// An undo can remove all of Belay's annotations. The chart's admission policy then lets the
+    /// operator put them back only if it has an entry in `managedFields`, which it otherwise gets
+    /// with its first update. A selector cannot change, so sharing it is in nobody's way.
+    fn share_selector(&self) -> Option<Step> {
+        Some(Step::ShareSelector {
+            selector: self.workload.selector_to_share.as_deref()?.clone(),
+            name: self.workload.name.clone(),
+            precondition: self.workload.precondition(),
+        })
+    }
+
+    /// The next write that brings the copies up to date.
+    fn update_copies(&self, release: Option<&Release>) -> Option<Step> {
         let is_held = is_held(&self.live);
         let may_annotate = !is_in_observe_mode(&self.live);
         // If `held-by` outlived its hold, it would name the wrong person for the next one.

@@ -83,6 +83,13 @@ pub enum Step {
         precondition: Precondition,
         annotations: BTreeMap<String, Option<String>>,
     },
+    /// Apply a Deployment's own `spec.selector` to it, which only adds an entry to `managedFields`.
+    ShareSelector {
+        name: String,
+        #[serde(rename = "from")]
+        precondition: Precondition,
+        selector: serde_json::Value,
+    },
     /// Pause a ScaledObject and mark the pause as Belay's with a claim, or renew that claim.
     ClaimPause(PauseIntent),
     /// Remove the fields that Belay's field manager for pauses owns on a ScaledObject.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
     annotations::{AnnotationKey, Mode},
-    names::SELECTOR_FIELD_MANAGER,
+    names::{IMAGE_FIELD_MANAGER, SELECTOR_FIELD_MANAGER},
 };
 use belay_ownership::{Entry, FieldPath, Operation, Ownership};
 use belay_workload::{AppliedContainers, is_setting, last_write_by_helm, loan::Loan};
@@ -63,7 +63,7 @@ pub struct WorkloadFacts {
     /// The containers to which the operator last applied an image.
     #[serde(default)]
     pub applied: AppliedContainers,
-    /// Its `spec.selector`, if the operator has yet to share that. See `plan::selector`.
+    /// Its `spec.selector`, if the operator has yet to share that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector_to_share: Option<Box<serde_json::Value>>,
     /// When Helm last changed any of its fields.
@@ -160,14 +160,18 @@ impl Undo {
 fn selector_to_share(
     object: &WorkloadObject,
     ownership: &Ownership,
-    applied: &AppliedContainers,
+    release_path: &FieldPath,
 ) -> Option<Box<serde_json::Value>> {
     let revision = object.metadata.annotations.as_ref()?.get(REVISION_ANNOTATION)?;
     let can_be_undone = object.kind == WorkloadKind::Deployment && revision != "1";
-    let has_entry = !applied.owned.is_empty()
-        || !applied.edited.is_empty()
-        || ownership.entries().any(|entry| entry.manager() == SELECTOR_FIELD_MANAGER);
-    if !can_be_undone || has_entry {
+    // An operator with another name is recognized by the annotation that it applies.
+    let has_entry = ownership.entries().any(|entry| {
+        [IMAGE_FIELD_MANAGER, SELECTOR_FIELD_MANAGER].contains(&entry.manager())
+            || (entry.operation() == Operation::Apply && entry.has(release_path))
+    });
+    // Without any entry, the API server tracks no owners, so Belay could not see an undo.
+    let is_tracked = ownership.entries().next().is_some();
+    if !can_be_undone || has_entry || !is_tracked {
         return None;
     }
 
@@ -230,7 +234,7 @@ impl WorkloadFacts {
             has_held_in_file,
             annotation_owners: field_owners(&ownership, &release_path),
             undo: Undo::find(object, &ownership, prefix).map(Box::new),
-            selector_to_share: selector_to_share(object, &ownership, &applied),
+            selector_to_share: selector_to_share(object, &ownership, &release_path),
             applied,
             containers: containers.collect(),
             helm_wrote: last_write_by_helm(&ownership),

@@ -277,6 +277,7 @@ impl World {
                 return Ok(self.drop_pause(scaled_object, precondition));
             }
             Step::RemovePause { .. } => return Err("there are no marks".to_owned()),
+            Step::ShareSelector { .. } => return Err("there is no selector".to_owned()),
             Step::CreateRollback(rollback) => {
                 let name = rollback.metadata.name.as_deref().ok_or("a Rollback without name")?;
                 if self.rollback(name).is_some() {
@@ -467,6 +468,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         Step::SaveStatus { .. }
         | Step::Annotate { .. }
         | Step::AnnotateWorkload { .. }
+        | Step::ShareSelector { .. }
         | Step::WriteJob(_)
         | Step::RecordSightings { .. }
         | Step::DeleteFailureLog { .. }

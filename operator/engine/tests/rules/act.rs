@@ -289,6 +289,7 @@ impl Case {
                 self.observed.pods = Fact::known(pods, at(self.now));
             }
             Step::AnnotateWorkload { annotations, .. } => self.annotate_workload(annotations),
+            Step::ShareSelector { .. } => self.workload().selector_to_share = None,
             Step::RecordSightings { value, .. } => {
                 let Fact::Known { value: Some(record), .. } = &mut self.observed.target else {
                     panic!("there is no record")

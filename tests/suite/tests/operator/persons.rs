@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::target::{Gate, StalledReason};
+use belay_api::{
+    names::SELECTOR_FIELD_MANAGER,
+    target::{Gate, StalledReason},
+};
 use belay_suite::operator::{Bed, Running};
+use belay_testkit::objects::Workload;
 use kube::{ResourceExt as _, api::ListParams};
 use serde_json::{Value, json};
 
 use crate::support::{
-    following_to, gated, kubectl, polls, roll, stalled, target, wait_for_activation,
+    REPO, following_to, gated, kubectl, polls, roll, stalled, target, wait_for_activation,
     wait_for_event, wait_for_release, wait_until_unstalled, wired,
 };
 
@@ -120,6 +124,39 @@ async fn kubectl_rollout_undo_changes_no_setting_and_brings_no_workload_back() -
     assert!(!annotations(&bed).await?.contains_key("repo"));
     assert!(bed.targets().get_opt("web").await?.is_none());
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
+    operator.stop().await
+}
+
+/// The chart's admission policy lets the operator change only a workload that has asked for it.
+#[tokio::test]
+async fn an_undo_before_the_first_update_does_not_end_the_following() -> Result<()> {
+    let bed = Bed::new("undo-early").await?;
+    let operator = bed.operator()?;
+    bed.release("v1.0.0").await?;
+    let plain = Workload::deployment("web").replicas(1).image("app", &bed.image("1.0.0"));
+    bed.create(&plain, "helm").await?;
+    // An undo that only removes fields leaves no trace, so this one changes a value.
+    for variable in ["MODE=old", "MODE=new"] {
+        kubectl(&bed, &["set", "env", "deployment/web", variable]).await?;
+        kubectl(&bed, &["rollout", "status", "deployment/web"]).await?;
+    }
+    let repo = format!("belay.dev/repo={REPO}");
+    kubectl(&bed, &["annotate", "deployment/web", &repo, "belay.dev/bake=1s"]).await?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    bed.wait("the operator to share the selector", || async {
+        let web = bed.deployments().get("web").await?;
+        let mut managers = web.managed_fields().iter().filter_map(|entry| entry.manager.as_ref());
+        ensure!(managers.any(|manager| manager == SELECTOR_FIELD_MANAGER));
+        Ok(())
+    })
+    .await?;
+
+    operator.stop().await?;
+    kubectl(&bed, &["rollout", "undo", "deployment/web"]).await?;
+    assert_eq!(annotations(&bed).await?, BTreeMap::new());
+
+    let operator = bed.operator()?;
+    roll(&bed, "v1.1.0").await?;
     operator.stop().await
 }
 

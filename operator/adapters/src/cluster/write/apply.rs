@@ -1,9 +1,13 @@
-//! The writes to a workload: a server-side apply of images and the `release` annotation, and a
-//! patch of Belay's other annotations.
+//! The writes to a workload: a server-side apply of images and the `release` annotation, a
+//! patch of Belay's other annotations, and an apply that shares a Deployment's selector.
 
 use std::collections::BTreeMap;
 
-use belay_api::{annotations::AnnotationKey, limits, names::ANNOTATIONS_FIELD_MANAGER};
+use belay_api::{
+    annotations::AnnotationKey,
+    limits,
+    names::{ANNOTATIONS_FIELD_MANAGER, SELECTOR_FIELD_MANAGER},
+};
 use belay_engine::{
     observed::WorkloadFacts,
     plan::{Intent, Precondition},
@@ -57,6 +61,39 @@ impl Writer {
 
         let workload = self.sender.send::<WorkloadObject>(&operation, request).await?;
         Ok(WriteResult::Annotated(Box::new(workload)))
+    }
+
+    /// Becomes one more owner of a Deployment's selector. It has a field manager of its own,
+    /// because an apply of images would give the selector up again.
+    pub(super) async fn share_selector(
+        &self,
+        namespace: &str,
+        name: &str,
+        precondition: &Precondition,
+        selector: &Value,
+    ) -> Result<WriteResult, RequestError> {
+        let kind = WorkloadKind::Deployment;
+        let operation = format!("share the selector of {kind} {namespace}/{name}");
+
+        let body = json!({
+            "apiVersion": kind.api_version(),
+            "kind": kind.as_str(),
+            "metadata": {
+                "name": name,
+                "uid": precondition.uid,
+                "resourceVersion": precondition.resource_version,
+            },
+            "spec": { "selector": selector },
+        });
+        let params = PatchParams::apply(SELECTOR_FIELD_MANAGER);
+        let request =
+            workload_request_builder(kind, namespace).patch(name, &params, &Patch::Apply(&body));
+
+        match self.sender.send::<WorkloadObject>(&operation, request).await {
+            Ok(workload) => Ok(WriteResult::Annotated(Box::new(workload))),
+            Err(error) if error.is_denied_creation() => Err(error.into_conflict()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Applies the images and the `release` annotation of `intent`.

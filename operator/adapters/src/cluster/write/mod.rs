@@ -92,7 +92,7 @@ pub enum WriteResult {
         /// do.
         unexpected_ownership: Option<String>,
     },
-    /// Annotations of a workload were set or removed.
+    /// Annotations of a workload were set or removed, or its selector was shared.
     Annotated(Box<WorkloadObject>),
     /// A pause was written to a ScaledObject, or removed from it.
     Paused(Box<ScaledObject>),
@@ -195,6 +195,9 @@ impl Writer {
             Step::Apply(intent) => self.apply(scope, intent, ApplyMode::Store).await,
             Step::AnnotateWorkload { kind, name, precondition, annotations } => {
                 self.annotate_workload(namespace, kind, name, precondition, annotations).await
+            }
+            Step::ShareSelector { name, precondition, selector } => {
+                self.share_selector(namespace, name, precondition, selector).await
             }
 
             // `DropPause` ends Belay's own pause, and `RemovePause` one that an earlier operator
