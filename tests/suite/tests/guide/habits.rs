@@ -25,7 +25,11 @@ async fn with_default_settings_no_habit_starts_a_wrong_version() -> Result<()> {
     let bed = Bed::empty(private.cluster).await?;
     bed.play_with("installation", INSTALLATION, Major::Four, "").await?;
 
-    tokio::try_join!(play(&bed, "helm", Major::Three), play(&bed, "helm", Major::Four))?;
+    let pipe = async {
+        let played = bed.play_with("pipe", &read(&["habits/pipe"])?, Major::Four, "").await;
+        played.with_context(|| format!("pipe\n{}", bed.trouble()))
+    };
+    tokio::try_join!(play(&bed, "helm", Major::Three), play(&bed, "helm", Major::Four), pipe)?;
     Ok(())
 }
 

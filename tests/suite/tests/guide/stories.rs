@@ -41,7 +41,6 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::same_name("same-name", Major::Four)]
 #[case::replaced("replaced", Major::Four)]
 #[case::exhaustive_replaced_with_helm_3("replaced", Major::Three)]
-#[case::pipe("pipe", Major::Four)]
 #[case::dropped("dropped", Major::Four)]
 #[case::dropped_with_helm_3("dropped", Major::Three)]
 #[tokio::test]
