@@ -33,14 +33,14 @@ struct LastModified {
 impl Validator {
     /// Extracts the validators of a response, or returns `None` if it has no ETag.
     pub(crate) fn from_response(path: &str, headers: &HeaderMap, now: Timestamp) -> Option<Self> {
-        let etag = headers.get(header::ETAG)?.clone();
+        let etag = copy(headers.get(header::ETAG)?)?;
 
         let is_release = path.contains("/releases/");
         let last_modified = match headers.get(header::LAST_MODIFIED) {
             // A release that changed in the same second as the response may change again unnoticed.
             Some(date) if is_release && headers.get(header::DATE) != Some(date) => {
                 Some(LastModified {
-                    date: date.clone(),
+                    date: copy(date)?,
                     usable_until: after(now, LAST_MODIFIED_TTL),
                 })
             }
@@ -67,6 +67,11 @@ impl Validator {
             _ => false,
         }
     }
+}
+
+/// A clone of a received header would keep the connection's whole read buffer alive.
+fn copy(value: &HeaderValue) -> Option<HeaderValue> {
+    HeaderValue::from_bytes(value.as_bytes()).ok()
 }
 
 pub(crate) struct CachedPage<T> {
@@ -168,6 +173,22 @@ mod tests {
 
     fn value(etags: &mut EtagCache, credential: u64, path: &str) -> Option<u32> {
         Some(*etags.get::<u32>(credential, path)?.page.value)
+    }
+
+    #[test]
+    fn a_validator_keeps_nothing_of_the_connections_buffer() {
+        let buffer = bytes::Bytes::from(vec![b'a'; 100_000]);
+        let received = |range| HeaderValue::from_maybe_shared(buffer.slice(range)).unwrap();
+        let headers = HeaderMap::from_iter([
+            (header::ETAG, received(0..10)),
+            (header::LAST_MODIFIED, received(10..30)),
+        ]);
+
+        let validator = Validator::from_response("/releases/1", &headers, Timestamp::UNIX_EPOCH);
+        assert!(!buffer.is_unique());
+        drop(headers);
+        assert!(buffer.is_unique());
+        assert!(validator.unwrap().last_modified.is_some());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 64] = [
+pub const FIGURES: [Figure; 65] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -109,6 +109,12 @@ pub const FIGURES: [Figure; 64] = [
         name: "operator/pause-adds",
         at_most: 1.0,
         measure: Measure::Seconds(operator::pause_adds),
+    },
+    // What the operator grows from the 50th to the 300th release of one target.
+    Figure {
+        name: "operator/releases-memory",
+        at_most: 3.0,
+        measure: Measure::Mebibytes(operator::releases_memory),
     },
     // What 1,000 ScaledObjects add to the resident memory of an operator at rest.
     Figure {

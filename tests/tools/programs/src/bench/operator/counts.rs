@@ -14,6 +14,11 @@ pub(super) fn resident(process: u32) -> Result<f64> {
     of_status(process, "VmRSS:")
 }
 
+/// Resident memory without the program's own pages, which the kernel evicts and loads at will.
+pub(super) fn anonymous(process: u32) -> Result<f64> {
+    of_status(process, "RssAnon:")
+}
+
 /// Peak resident memory, in bytes.
 pub(super) fn peak_resident(process: u32) -> Result<f64> {
     of_status(process, "VmHWM:")

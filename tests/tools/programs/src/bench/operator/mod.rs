@@ -5,6 +5,7 @@ mod failure_logs;
 mod fleet;
 mod groups;
 pub(super) mod history;
+mod many_releases;
 mod moves;
 mod pauses;
 mod rest;
@@ -17,6 +18,7 @@ use belay_testkit::wait;
 
 pub use self::{
     fleet::release_cpu,
+    many_releases::releases_memory,
     moves::{
         deploy_to_patched, fifty_at_once, publish_to_patched, pull_error_to_reverted,
         webhook_to_patched,
