@@ -78,13 +78,14 @@ async fn a_wait_for_a_version_judges_every_member_of_the_group() -> Result<()> {
         ends(&bed, &wait(until, "v1.2.0", "1s"), Exit::Timeout, lacking).await?;
     }
 
-    // Somebody who may get only this target learns what was not judged.
+    // Somebody who may get only this target learns which permission is missing.
     let get_only = ["create", "role", "get", "--verb=get", "--resource=releasetargets,deployments"];
     kubectl(&bed, &get_only).await?;
     kubectl(&bed, &["create", "rolebinding", "get", "--role=get", "--user=ann"]).await?;
     let as_ann = format!("{} --as ann", wait("ready", "v1.2.0", "2m"));
-    bed.wait("the role to apply", || ends(&bed, &as_ann, Exit::Done, "only web was judged"))
-        .await?;
+    let denial =
+        r#"read the group shop: releasetargets.belay.dev is forbidden: User "ann" cannot list"#;
+    bed.wait("the role to apply", || ends(&bed, &as_ann, Exit::Error, denial)).await?;
 
     bed.annotate("worker", "fail-fast", json!("true")).await?;
     ends(&bed, &wait("ready", "v1.2.0", "2m"), Exit::Bad, "(on worker, a member").await?;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     args::{StatusArgs, Until},
-    awaited::{AwaitedVersion, Deadline},
+    awaited::{AwaitedVersion, Deadline, require_access_to_group},
     log::ChangeLog,
     raw_target,
     refresh::{Rate, Refresh, Tick, watch_target},
@@ -108,6 +108,10 @@ pub(super) async fn run(
     let mut deadline = Deadline::Ahead;
 
     loop {
+        if awaited.is_some() {
+            require_access_to_group(&snapshot)?;
+        }
+
         let view = TargetView::new(&snapshot, session.global.annotation_prefix.as_ref());
         // Right after `resume`, the status may still show what was resumed. That ends no wait,
         // except for `--until held`, for which a hold is the goal and not a failure.

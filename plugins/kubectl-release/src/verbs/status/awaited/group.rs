@@ -3,27 +3,24 @@
 //! A release can break one member and leave the named one healthy. The whole group is then rolled
 //! back, so the version has arrived only once it has arrived on every member.
 
-use std::time::Duration;
-
 use belay_api::{
     AnnotationPrefix, Release,
     target::{Gate, StalledReason, TargetStatus},
 };
 use belay_engine::history::{self, is_same_tag, must_roll_back};
 use kube::ResourceExt as _;
-use tokio::time::Instant;
 
 use super::{AwaitedVersion, Reading, WaitProgress, describe_refusal_at};
-use crate::facts::{
-    arrival::{Arrival, WorkloadState, describe_failure},
-    obstacle::TroubledPod,
-    snapshot::Snapshot,
-    summary::TargetSummary,
+use crate::{
+    Error,
+    error::ErrorClass,
+    facts::{
+        arrival::{Arrival, WorkloadState, describe_failure},
+        obstacle::TroubledPod,
+        snapshot::{Snapshot, UnknownReason},
+        summary::TargetSummary,
+    },
 };
-
-/// For how long a wait expects members that it has read before to become readable again. One lost
-/// request must not let a version pass.
-const REREAD_ALLOWANCE: Duration = Duration::from_secs(30);
 
 /// Another member, as the list of the group shows it.
 pub(super) struct ListedMember<'a> {
@@ -63,7 +60,8 @@ impl<'a> OtherMembers<'a> {
             }
         }
 
-        others.failure = why_unread(snapshot);
+        others.failure =
+            find_unread(snapshot).map(|(attempt, why)| format!("{attempt}: {}", why.describe()));
         if others.failure.is_none() {
             let members = snapshot.members.iter().filter(|member| member.name != snapshot.name);
             others.read =
@@ -100,31 +98,35 @@ impl<'a> OtherMember<'a> {
     }
 }
 
-fn why_unread(snapshot: &Snapshot) -> Option<String> {
+/// The first read that the group needs and that has failed, and why.
+fn find_unread(snapshot: &Snapshot) -> Option<(String, &UnknownReason)> {
     // Only the workload shows whether there is a group.
     if let Some(why) = snapshot.workload.unknown_reason() {
-        return Some(format!("read its workload: {}", why.describe()));
+        return Some(("read its workload".to_owned(), why));
     }
-    snapshot.group.as_ref()?;
 
-    let members = match snapshot.require_members() {
-        Ok(members) => members,
-        Err(error) => return Some(error.message.clone()),
-    };
-    members.iter().find_map(|member| {
-        let why = member.target.unknown_reason().or(member.workload.unknown_reason())?;
-        Some(format!("read {}: {}", member.name, why.describe()))
+    let group = snapshot.group.as_ref()?;
+    if let Some(why) = group.members.unknown_reason() {
+        return Some((format!("read the group {}", group.name), why));
+    }
+    snapshot.members.iter().find_map(|member| {
+        let of_objects = member.target.unknown_reason().or(member.workload.unknown_reason());
+        let why = of_objects.or(member.releases.unknown_reason())?;
+        Some((format!("read {}", member.name), why))
     })
 }
 
-/// What a wait remembers of the rest of the group.
-#[derive(Default)]
-pub(super) struct GroupState {
-    last_read: Option<Instant>,
-    /// Why the last reading lacks the other members.
-    pub(super) failure: Option<String>,
-    /// What the wait lacks of the group, once the version has arrived on the named member.
-    pub(super) lacking: Option<String>,
+/// Fails if the user may not read the target's group. Waiting would not change that.
+pub(in crate::verbs::status) fn require_access_to_group(snapshot: &Snapshot) -> Result<(), Error> {
+    let Some((attempt, UnknownReason::Forbidden(denial))) = find_unread(snapshot) else {
+        return Ok(());
+    };
+
+    let name = &snapshot.name;
+    let message = format!(
+        "--for must judge every member of {name}'s group, if it has one: {attempt}: {denial}"
+    );
+    Err(Error::new(ErrorClass::Forbidden, message))
 }
 
 pub(super) fn on_member(text: &str, name: &str) -> String {
@@ -160,17 +162,8 @@ impl AwaitedVersion {
         others: &OtherMembers<'_>,
         progress: WaitProgress,
     ) -> Arrival {
-        let mut lacking = None;
-        self.group.failure.clone_from(&others.failure);
-        if let Some(why) = &others.failure {
-            let was_just_read =
-                self.group.last_read.is_some_and(|time| progress.now - time < REREAD_ALLOWANCE);
-            if was_just_read && self.is_in_group {
-                lacking = Some(format!("the rest of its group is unknown: {why}"));
-            }
-        } else {
-            self.group.last_read = Some(progress.now);
-        }
+        let unread = others.failure.as_ref();
+        let mut lacking = unread.map(|why| format!("the rest of its group is unknown: {why}"));
 
         for member in &others.read {
             match self.judge_member(member, release, progress) {
@@ -183,8 +176,8 @@ impl AwaitedVersion {
             }
         }
 
-        self.group.lacking = lacking.filter(|_| own == Arrival::Arrived);
-        if self.group.lacking.is_some() { Arrival::Pending } else { own }
+        self.lacking_in_group = lacking.filter(|_| own == Arrival::Arrived);
+        if self.lacking_in_group.is_some() { Arrival::Pending } else { own }
     }
 
     fn judge_member(

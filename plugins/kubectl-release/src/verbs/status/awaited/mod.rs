@@ -27,7 +27,8 @@ use belay_engine::{
 };
 use tokio::time::Instant;
 
-use self::group::{GroupState, OtherMembers, on_member};
+pub(super) use self::group::require_access_to_group;
+use self::group::{OtherMembers, on_member};
 use super::{
     args::{StatusArgs, Until},
     view::TargetView,
@@ -98,7 +99,8 @@ pub(super) struct AwaitedVersion {
     /// Since when the operator has been running and able to read the source, during this wait.
     polled_since: Option<Instant>,
     refusal_timer: RefusalTimer,
-    group: GroupState,
+    /// What the wait lacks of the group, once the version has arrived on the named member.
+    lacking_in_group: Option<String>,
 }
 
 /// How far a wait has come.
@@ -174,7 +176,6 @@ impl AwaitedVersion {
             text,
             ends_when_rolled_out: args.until == Some(Until::RolledOut),
             is_fixed_tag: fixed_tag.is_some(),
-            is_in_group: view.annotation(AnnotationKey::Group).is_some(),
             has_range: view.annotation(AnnotationKey::Range).is_some(),
             prefix: view.prefix.clone(),
             ..Self::default()
@@ -207,6 +208,7 @@ impl AwaitedVersion {
         };
 
         self.order = view.order();
+        self.is_in_group = view.annotation(AnnotationKey::Group).is_some();
         let target = Reading {
             status,
             workload: WorkloadState::from_snapshot(snapshot, &self.prefix),
@@ -222,7 +224,7 @@ impl AwaitedVersion {
     /// Says what the wait lacks of the group, if the target itself had the version at the last
     /// check.
     pub(super) fn describe_wait_for_group(&self) -> Option<&str> {
-        self.group.lacking.as_deref()
+        self.lacking_in_group.as_deref()
     }
 
     /// Says what keeps the version from being ready, for the message at a timeout.
@@ -426,7 +428,7 @@ impl AwaitedVersion {
     ) -> Option<String> {
         let cause = TargetSummary::from_status(Some(status)).stalled?;
         let stops_version = match cause.reason {
-            Some(StalledReason::InvalidConfig) => true,
+            Some(StalledReason::InvalidConfig | StalledReason::UnreadableObject) => true,
             // The operator keeps asking, and goes on as soon as it gets an answer.
             Some(StalledReason::SourceUnavailable | StalledReason::WriteFailed) => false,
             Some(reason) if reason.is_ended_by_update() => false,
@@ -542,8 +544,7 @@ impl AwaitedVersion {
         Arrival::Pending
     }
 
-    /// Says what a successful wait has not checked: workloads without replicas, and members that it
-    /// could not read.
+    /// Says what a successful wait has not checked: workloads without replicas.
     pub(super) fn notes_on_arrival(&self, view: &TargetView<'_>) -> Vec<String> {
         let Self { text, prefix, .. } = self;
         let snapshot = view.snapshot;
@@ -552,14 +553,6 @@ impl AwaitedVersion {
             notes.push(format!("note: {text} {state}"));
         }
 
-        if let Some(why) = &self.group.failure {
-            let name = &snapshot.name;
-            notes.push(format!(
-                "note: only {name} was judged, because the other members of its group, if it has \
-                 any, could not be read: {why}"
-            ));
-            return notes;
-        }
         for member in snapshot.members.iter().filter(|member| member.name != snapshot.name) {
             if let Some(state) = describe_without_replicas(member, prefix) {
                 notes.push(on_member(&format!("note: {text} {state}"), &member.name));

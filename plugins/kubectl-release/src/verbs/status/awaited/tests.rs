@@ -80,7 +80,7 @@ fn wait(awaited: &mut AwaitedVersion, statuses: &str, last_deadline: Deadline) -
         let members = parts.filter_map(|words| words.split_once(' '));
         let members: Vec<_> = members.map(|(name, words)| (name, status(words))).collect();
 
-        let failure = last.ends_with('?').then(|| "Forbidden".to_owned());
+        let failure = last.ends_with('?').then(|| "Bad Gateway".to_owned());
         let mut others = OtherMembers { failure, ..OtherMembers::default() };
         for (name, status) in &members {
             others.listed.push(ListedMember { name: (*name).to_owned(), status });
@@ -206,7 +206,12 @@ fn only_the_awaited_version_ends_the_wait(
      1.1.0 Progressing:Baking | worker 1.1.0 Progressing:Baking | report 1.0.0 Ready",
     Some(true)
 )]
-#[case::never_readable(Until::Ready, "1.1.0 Progressing:Baking | ?, 1.1.0 Ready | ?", Some(true))]
+#[case::never_readable(Until::Ready, "1.1.0 Progressing:Baking | ?, 1.1.0 Ready | ?", None)]
+#[case::unreadable_at_first(
+    Until::RolledOut,
+    "1.1.0 Ready | ?, 1.1.0 Ready | worker 1.1.0 Ready",
+    Some(true)
+)]
 #[case::unreadable_for_a_moment(
     Until::Ready,
     "1.1.0 Ready | worker 1.1.0 Progressing:Rolling, 1.1.0 Ready | ?, \
@@ -215,8 +220,8 @@ fn only_the_awaited_version_ends_the_wait(
 )]
 #[case::no_longer_readable(
     Until::Ready,
-    "1.1.0 Ready | worker 1.1.0 Progressing:Rolling, 1.1.0 Ready | ?, =, =",
-    Some(true)
+    "1.1.0 Ready | worker 1.1.0 Progressing:Rolling, 1.1.0 Ready | ?, =, =, =, =",
+    None
 )]
 fn a_version_must_arrive_on_every_member(
     #[case] until: Until,
