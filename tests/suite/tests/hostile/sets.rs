@@ -93,7 +93,11 @@ async fn exhaustive_every_bad_set_of_annotations_is_named_and_no_good_one() -> R
     }
     neighbours.roll(&bed, &targets).await?;
     for (name, _, bad) in &sets {
-        let has_spoken = || targets.of(name).filter(|told| !told.status.conditions.is_empty());
+        // An unknown annotation stops only updates, so it may be named after the first status.
+        let has_spoken = || {
+            let told = targets.of(name).filter(|told| !told.status.conditions.is_empty());
+            told.filter(|told| bad.is_empty() || told.invalid.is_some())
+        };
         let told = bed.wait(name, || async { has_spoken().context("nothing is said") }).await?;
         let message = format!("; {}", told.invalid.clone().unwrap_or_default());
         let named = message.split("; belay.dev/").skip(1).filter_map(|rest| rest.split_once(": "));
