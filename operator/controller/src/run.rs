@@ -138,6 +138,7 @@ async fn run_as_leader(
         namespace,
         stores: operator.stores.clone(),
         list_requests: &operator.list_requests,
+        restores: operator.leadership.restores(),
         tasks: &mut tasks,
         start_guard,
         ready_guard,

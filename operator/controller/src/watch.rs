@@ -3,8 +3,8 @@
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::{
-    AnalysisRun, ScaledObject,
-    watch::{Cache, Recovery, http_status, watch},
+    AnalysisRun, Restores, ScaledObject,
+    watch::{Cache, Recovery, Seen, Unreadable, http_status, watch},
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
+    key::NamespacedName,
     list_requests::{ListListener, ListRequests},
     operator::Operator,
     stores::{CachedKind, Stores, Watched, WatchedRelease, WatchedWorkload},
@@ -38,6 +39,7 @@ pub(crate) struct Watches<'a> {
     pub(crate) namespace: Option<String>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) list_requests: &'a ListRequests,
+    pub(crate) restores: Restores,
     pub(crate) tasks: &'a mut JoinSet<()>,
     /// Each watch holds a clone of this sender until it has read enough for reconciles to start.
     /// The channel closes when the last clone is dropped.
@@ -103,6 +105,7 @@ impl Watches<'_> {
             start_guard: Some(self.start_guard.clone()),
             ready_guard: Some(self.ready_guard.clone()),
             list_requests: self.list_requests.listener(K::KIND),
+            restores: self.restores.clone(),
             received_objects: 0,
             failures: 0,
             logged_status: None,
@@ -118,6 +121,8 @@ struct StoreFeeder {
     start_guard: Option<mpsc::Sender<()>>,
     ready_guard: Option<mpsc::Sender<()>>,
     list_requests: ListListener,
+    /// After a restore, a watch would wait in silence for a resourceVersion that lies ahead.
+    restores: Restores,
     received_objects: u32,
     failures: u32,
     /// The HTTP status of the last refusal that was logged.
@@ -186,8 +191,30 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
         self.stores.follow(K::KIND, Watched::Deleted(object.meta()));
     }
 
+    fn unreadable(&mut self, object: Unreadable, seen: Seen) -> serde_json::Result<()> {
+        let watched = match seen {
+            Seen::Listed => Watched::ListedUnreadable(&object),
+            Seen::Changed => Watched::BecameUnreadable(&object),
+            Seen::Deleted => Watched::Deleted(&object.metadata),
+        };
+        self.stores.follow(K::KIND, watched);
+
+        if seen != Seen::Deleted {
+            tracing::warn!(
+                kind = %K::KIND,
+                object = %NamespacedName::from_metadata(&object.metadata),
+                error = object.describe(),
+                "an object cannot be read; Belay does nothing for its target until it is corrected"
+            );
+        }
+        Ok(())
+    }
+
     async fn wants_list(&mut self) {
-        self.list_requests.next().await;
+        tokio::select! {
+            () = self.list_requests.next() => {}
+            () = self.restores.next() => {}
+        }
     }
 
     async fn failed(&mut self, error: Error) -> Recovery {

@@ -58,9 +58,6 @@ pub struct ErrorDetails {
     pub class: ErrorClass,
     /// The API server's reason, such as `NotFound`. It is `None` for errors from elsewhere.
     pub reason: Option<String>,
-    /// Whether the API server named the object that its answer is about. That tells the 404 for a
-    /// missing object from the 404 for a kind that is not served.
-    pub names_object: bool,
     /// What was attempted, on which object, and why it failed: one sentence without a prefix.
     pub message: String,
     /// Printed as `cause:` lines.
@@ -79,7 +76,6 @@ impl Error {
         Self(Box::new(ErrorDetails {
             class,
             reason: None,
-            names_object: false,
             hints: permission_hint(&message).map(str::to_owned).into_iter().collect(),
             message,
             causes: Vec::new(),
@@ -124,10 +120,7 @@ impl Error {
         let reason =
             if status.reason.is_empty() { status.code.to_string() } else { status.reason.clone() };
 
-        let mut error = Self::new(class, message).with_reason(reason);
-        error.names_object =
-            status.details.as_ref().is_some_and(|details| !details.name.is_empty());
-        error
+        Self::new(class, message).with_reason(reason)
     }
 
     /// Converts a kube error. `attempt` names the request.

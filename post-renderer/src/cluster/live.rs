@@ -152,7 +152,7 @@ impl Cluster {
                 Ok(Some(LiveWorkload { response, ..workload }))
             }
             StatusCode::NOT_FOUND => {
-                check_not_found(&key.name, &body).map_err(invalid)?;
+                check_not_found(key.kind.plural(), &key.name, &body).map_err(invalid)?;
                 Ok(None)
             }
             _ => Err(self.status_error(status, &body, &key.rbac_rule("get"))),

@@ -150,7 +150,7 @@ impl Cluster {
                 Ok(Some(FetchedObject { value, path: Some(path) }))
             }
             StatusCode::OK => Err(self.invalid_response(&path, &InvalidResponse::AnotherObject)),
-            StatusCode::NOT_FOUND => check_not_found(name, &body)
+            StatusCode::NOT_FOUND => check_not_found(resource, name, &body)
                 .map(|()| None)
                 .map_err(|why| self.invalid_response(&path, &why)),
             _ => Err(self.status_error(

@@ -1,6 +1,9 @@
 //! The `Status` object in the API server's error responses.
 
-use belay_connect::redact::one_line;
+use belay_connect::{
+    not_found::{Missing, Requested},
+    redact::one_line,
+};
 use serde::Deserialize;
 
 use super::error::InvalidResponse;
@@ -13,14 +16,6 @@ const MAX_SHOWN_BYTES: usize = 200;
 pub(super) struct Status {
     kind: String,
     pub(super) message: String,
-    reason: String,
-    details: Option<Details>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Details {
-    name: String,
 }
 
 impl Status {
@@ -39,13 +34,17 @@ impl Status {
 
 /// Checks that a 404 is the API server's `NotFound` for this object. Otherwise a proxy's 404 page
 /// would look like a first install.
-pub(super) fn check_not_found(name: &str, body: &[u8]) -> Result<(), InvalidResponse> {
-    let status = Status::parse(body);
-    let names_object = status.details.as_ref().is_some_and(|details| details.name == name);
-    if status.kind == "Status" && status.reason == "NotFound" && names_object {
+pub(super) fn check_not_found(
+    resource: &str,
+    name: &str,
+    body: &[u8],
+) -> Result<(), InvalidResponse> {
+    let requested = Requested { namespace: None, resource, name: Some(name) };
+    let status = serde_json::from_slice(body).unwrap_or_default();
+    if requested.find_missing(&status) == Some(Missing::Object) {
         return Ok(());
     }
-    Err(InvalidResponse::ForeignNotFound(status.message))
+    Err(InvalidResponse::ForeignNotFound(Status::parse(body).message))
 }
 
 #[cfg(test)]

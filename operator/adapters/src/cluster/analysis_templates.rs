@@ -64,7 +64,7 @@ pub async fn list_analysis_templates(
                 // it, and the other queries still count.
                 templates.bad_selector = Some(error_chain(&error));
             }
-            Err(error) if error.is_not_found() => {
+            Err(error) if error.is_unserved() => {
                 return Err(TemplatesUnknown {
                     message: format!("the cluster has no {kind}s: install Argo Rollouts"),
                     // If an earlier query has found a template, that template may still apply.

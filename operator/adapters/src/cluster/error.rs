@@ -2,6 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
+use belay_connect::not_found::Missing;
 use jiff::Timestamp;
 use kube::core::Status;
 
@@ -30,13 +31,15 @@ pub enum ErrorClass {
 pub struct RequestError {
     operation: String,
     class: ErrorClass,
+    /// What the API server has said does not exist.
+    missing: Option<Missing>,
     #[source]
     cause: Cause,
 }
 
 impl RequestError {
     pub(super) fn new(operation: impl Into<String>, class: ErrorClass, cause: Cause) -> Self {
-        Self { operation: operation.into(), class, cause }
+        Self { operation: operation.into(), class, missing: None, cause }
     }
 
     /// The error of a request that could not be built.
@@ -87,8 +90,18 @@ impl RequestError {
         self.status().is_some_and(|status| status.code == 400)
     }
 
+    /// Whether the requested object does not exist. Not every 404 says that.
     pub fn is_not_found(&self) -> bool {
-        self.status().is_some_and(|status| status.code == 404)
+        matches!(self.missing, Some(Missing::Object | Missing::Namespace))
+    }
+
+    /// Whether the cluster does not have the requested kind.
+    pub(super) fn is_unserved(&self) -> bool {
+        self.missing == Some(Missing::Kind)
+    }
+
+    pub(super) fn with_missing(self, missing: Option<Missing>) -> Self {
+        Self { missing, ..self }
     }
 
     pub(super) fn is_already_exists(&self) -> bool {

@@ -46,6 +46,11 @@ impl Scripted {
         Self::with_status(code, &refusal(code, reason, message, details))
     }
 
+    /// The API server's answer for an object that does not exist. `resource` is the plural.
+    pub(super) fn not_found(resource: &str, name: &str) -> Self {
+        Self::refusal(404, "NotFound", "not found", json!({ "kind": resource, "name": name }))
+    }
+
     pub(super) fn with_header(self, name: &'static str, value: &str) -> Self {
         match self {
             Self::Response(status, mut headers, body) => {

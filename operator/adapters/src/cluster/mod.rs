@@ -34,6 +34,7 @@ mod schema;
 mod secrets;
 mod send;
 mod stop;
+mod unreadable;
 pub mod watch;
 mod write;
 
@@ -44,7 +45,9 @@ pub use self::{
     clock::{JumpGuard, ServerClock},
     error::{ErrorClass, RequestError},
     events::{Events, workload_reference},
-    lease::{Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Role},
+    lease::{
+        Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Restores, Role,
+    },
     migration::read_migration,
     pods::{NoSelector, PodSelector, PodWatch},
     read::Reader,

@@ -125,7 +125,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_missing_crd_is_named() {
-        let missing = Scripted::refusal(404, "NotFound", "", json!({ "name": "x" }));
+        let missing = Scripted::not_found("customresourcedefinitions", "releases.belay.dev");
         let problem = check(vec![missing]).await.unwrap_err();
         let name = "the CustomResourceDefinition releases.belay.dev is not in the cluster: ";
         assert_eq!(problem, format!("{name}{UPGRADE_ADVICE}"));

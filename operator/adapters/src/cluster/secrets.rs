@@ -122,10 +122,6 @@ mod tests {
         })
     }
 
-    fn missing() -> Scripted {
-        Scripted::refusal(404, "NotFound", "not found", json!({ "name": "x" }))
-    }
-
     async fn read(
         answers: Vec<Scripted>,
         named: &[&str],
@@ -149,7 +145,7 @@ mod tests {
     async fn pull_secrets_are_read_in_order_and_missing_ones_are_skipped() {
         let answers = vec![
             Scripted::ok(&secret("a", "r.example")),
-            missing(),
+            Scripted::not_found("secrets", "b"),
             Scripted::ok(&secret("c", "r.example")),
         ];
         let (keyring, requests) = read(answers, &["a", "b", "", "c"], "robot").await;
@@ -173,7 +169,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case::missing(missing())]
+    #[case::missing(Scripted::not_found("serviceaccounts", "robot"))]
     #[case::not_granted(Scripted::refusal(403, "Forbidden", "no", json!({ "name": "robot" })))]
     #[tokio::test]
     async fn the_keyring_is_empty_without_a_readable_service_account(#[case] answer: Scripted) {

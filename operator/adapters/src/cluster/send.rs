@@ -7,6 +7,7 @@ use std::{fmt, time::Duration};
 
 use belay_api::limits;
 use belay_clock::{Clock, after};
+use belay_connect::not_found::{Missing, Requested};
 use belay_engine::workload::WorkloadKind;
 use http::{Request, Uri, response::Parts};
 use http_body_util::BodyExt as _;
@@ -122,7 +123,7 @@ impl ApiSender {
         Ok(end)
     }
 
-    /// Like `send`, but returns `None` for 404.
+    /// Like `send`, but returns `None` if the requested object does not exist.
     pub(super) async fn send_opt<T: DeserializeOwned>(
         &self,
         operation: &str,
@@ -157,6 +158,7 @@ impl ApiSender {
     /// Sends a request, and returns the body of a successful response before it has arrived.
     async fn open(&self, operation: &str, request: BuiltRequest) -> Result<Body, RequestError> {
         let request = request.map_err(|error| RequestError::unsendable(operation, error))?;
+        let uri = request.uri().clone();
         let response = self.client.send(request.map(Body::from)).await;
         let (head, body) =
             response.map_err(|error| transport_error(operation, error))?.into_parts();
@@ -165,7 +167,7 @@ impl ApiSender {
         }
 
         let body = body.collect().await.map_err(|error| transport_error(operation, error))?;
-        Err(self.classify_response(operation, &head, &body.to_bytes()))
+        Err(self.classify_response(operation, &uri, &head, &body.to_bytes()))
     }
 
     async fn send_and_parse<T: DeserializeOwned>(
@@ -187,7 +189,13 @@ impl ApiSender {
     }
 
     /// Turns an error response into an error of the right class.
-    fn classify_response(&self, operation: &str, head: &Parts, body: &[u8]) -> RequestError {
+    fn classify_response(
+        &self,
+        operation: &str,
+        uri: &Uri,
+        head: &Parts,
+        body: &[u8],
+    ) -> RequestError {
         let now = self.clock.now();
         let date = retry_after::parse_date_header(&head.headers).unwrap_or(now);
         let mut status = parse_status(body);
@@ -196,9 +204,14 @@ impl ApiSender {
         let requested_wait =
             retry_after::in_headers(&head.headers, date).or_else(|| wait_in_body(&status));
 
+        let mut missing = None;
+        if status.code == 404 {
+            missing = Requested::from_path(uri.path()).find_missing(&status);
+        }
+
         // `Date` has whole seconds, so a delay that counted from it could end a second too early.
-        let class = classify_status(&status, requested_wait, now);
-        RequestError::new(operation, class, Cause::Refused(Box::new(status)))
+        let class = classify_status(&status, missing, requested_wait, now);
+        RequestError::new(operation, class, Cause::Refused(Box::new(status))).with_missing(missing)
     }
 }
 
@@ -220,12 +233,16 @@ fn transport_error(operation: &str, error: kube::Error) -> RequestError {
     RequestError::new(operation, ErrorClass::Transient, Cause::Transport(error))
 }
 
-/// Parses an error body as a `Status`. Any other text, such as a proxy's, becomes the message.
+/// Parses an error body as a `Status`. Any other text, such as a proxy's, becomes the message of
+/// one that lacks the field `status`.
 fn parse_status(body: &[u8]) -> Status {
-    serde_json::from_slice(body).unwrap_or_else(|_| {
-        let text = String::from_utf8_lossy(body);
-        Status::failure(&limits::clip(text.trim(), MAX_MESSAGE), "")
-    })
+    match serde_json::from_slice::<Status>(body) {
+        Ok(status) if status.status.is_some() => status,
+        _ => {
+            let text = String::from_utf8_lossy(body);
+            Status { message: limits::clip(text.trim(), MAX_MESSAGE), ..Status::default() }
+        }
+    }
 }
 
 fn wait_in_body(status: &Status) -> Option<Duration> {
@@ -236,6 +253,7 @@ fn wait_in_body(status: &Status) -> Option<Duration> {
 /// Classifies an error response. `requested_wait` is the delay that the API server asked for.
 fn classify_status(
     status: &Status,
+    missing: Option<Missing>,
     requested_wait: Option<Duration>,
     now: Timestamp,
 ) -> ErrorClass {
@@ -245,31 +263,25 @@ fn classify_status(
         (500.., Some(wait)) => throttled_for(wait),
         // A 401 can mean that the token is being rotated. It is reloaded once a minute.
         (401 | 408 | 500.., _) => ErrorClass::Transient,
-        _ if namespace_is_gone(status) => ErrorClass::Gone,
-        // The CRD is missing, which may be temporary.
-        (404, _) if !names_an_object(status) => ErrorClass::Transient,
-        // The object was deleted or has changed since it was read.
-        (404 | 409 | 410, _) => ErrorClass::Conflict,
+        // The answer is not the API server's, so that has refused nothing.
+        _ if status.status.is_none() => ErrorClass::Transient,
+        (404, _) => match missing {
+            Some(Missing::Object) => ErrorClass::Conflict,
+            Some(Missing::Namespace) => ErrorClass::Gone,
+            // A CRD may be missing only for a while.
+            Some(Missing::Kind) | None => ErrorClass::Transient,
+        },
+        (403, _) if causes(status).iter().any(|cause| cause.reason == "NamespaceTerminating") => {
+            ErrorClass::Gone
+        }
+        // The object has changed since it was read.
+        (409 | 410, _) => ErrorClass::Conflict,
         // The object was deleted and recreated under the same name.
         (422, _) if causes(status).iter().any(|cause| cause.field == "metadata.uid") => {
             ErrorClass::Conflict
         }
         (403, _) => ErrorClass::Denied,
         _ => ErrorClass::Invalid,
-    }
-}
-
-/// Whether an error is about one object. A 404 that names none means that the kind's CRD is not
-/// installed.
-pub(super) fn names_an_object(status: &Status) -> bool {
-    status.details.as_ref().is_some_and(|details| !details.name.is_empty())
-}
-
-fn namespace_is_gone(status: &Status) -> bool {
-    match status.code {
-        403 => causes(status).iter().any(|cause| cause.reason == "NamespaceTerminating"),
-        404 => status.details.as_ref().is_some_and(|details| details.kind == "namespaces"),
-        _ => false,
     }
 }
 
@@ -312,8 +324,8 @@ mod tests {
     async fn send(answer: Scripted) -> Result<Value, RequestError> {
         let server = Server::answering([answer]);
         let sender = ApiSender::new(server.client(), Clock::from_fn(now), Duration::from_secs(40));
-        let request = request::Request::new("/a").get("b", &GetParams::default());
-        sender.send("read b", request).await
+        let releases = request::Request::new("/apis/belay.dev/v1/namespaces/shop/releases");
+        sender.send("read b", releases.get("b", &GetParams::default())).await
     }
 
     fn throttled(seconds: i64) -> ErrorClass {
@@ -340,6 +352,10 @@ mod tests {
         ErrorClass::Gone, "gone"
     )]
     #[case::no_crd(404, "NotFound", json!({}), ErrorClass::Transient, "unavailable")]
+    #[case::of_a_webhook(
+        404, "NotFound", json!({ "name": "b", "kind": "configmaps" }),
+        ErrorClass::Transient, "unavailable"
+    )]
     #[case::no_permission(403, "Forbidden", json!({ "name": "b" }), ErrorClass::Denied, "denied")]
     #[case::a_bad_body(
         422, "Invalid",
@@ -388,6 +404,17 @@ mod tests {
         let error = send(answer).await.unwrap_err();
         assert_eq!(error.class(), class);
         assert!(error.source().unwrap().to_string().contains(text));
+    }
+
+    #[rstest]
+    #[tokio::test]
+    async fn a_page_that_is_not_the_api_servers_is_a_failure(
+        #[values(400, 403, 404, 409)] code: u16,
+        #[values("<html>no</html>", "", r#"{"error":"no"}"#, "404 page not found")] page: &str,
+    ) {
+        let error = send(Scripted::Response(code, Vec::new(), page.to_owned())).await.unwrap_err();
+        assert_eq!((error.class(), error.is_not_found()), (ErrorClass::Transient, false));
+        assert!(error.source().unwrap().to_string().ends_with(page));
     }
 
     #[rstest]

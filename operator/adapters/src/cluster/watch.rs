@@ -1,21 +1,28 @@
 //! The list-and-watch loop behind every cache of the operator.
 //!
 //! kube's `watcher` does not say at which resourceVersion a list was made. The stores need that to
-//! tell whether the answer to a write is older or newer than the list.
+//! tell whether the answer to a write is older or newer than the list. Nor does it say which object
+//! it could not read.
 
-use std::{fmt::Debug, future::pending, pin::pin, time::Duration};
+use std::{fmt::Debug, future::pending, marker::PhantomData, pin::pin, time::Duration};
 
+use belay_connect::not_found;
 use futures::StreamExt as _;
 use kube::{
-    Api, Resource,
-    api::{ListParams, WatchEvent, WatchParams},
+    Api, Client, Resource,
+    api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
+    core::{Request, Status},
     runtime::{
         utils::Backoff as _,
         watcher::{DefaultBackoff, Error},
     },
 };
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use tokio::time::{Instant, timeout};
+
+pub use super::unreadable::Unreadable;
+use super::unreadable::{Page, Parsed, parse_object, parse_page};
 
 /// The time after which the server ends each watch, so that a quiet watch can be told from a dead
 /// connection.
@@ -36,6 +43,11 @@ pub trait Cache<K>: Send {
     /// Stores an object that was added or modified.
     fn changed(&mut self, object: K);
     fn deleted(&mut self, object: &K);
+    /// Takes an object that cannot be read, in place of one of the three calls above. A cache that
+    /// is useless without it returns the error, which fails the list or the watch.
+    fn unreadable(&mut self, object: Unreadable, _seen: Seen) -> serde_json::Result<()> {
+        Err(object.error)
+    }
     /// Called when a request fails. The watch continues after the future completes.
     fn failed(&mut self, error: Error) -> impl Future<Output = Recovery> + Send;
 
@@ -44,6 +56,14 @@ pub trait Cache<K>: Send {
     fn wants_list(&mut self) -> impl Future<Output = ()> + Send {
         pending()
     }
+}
+
+/// Where an object was seen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Seen {
+    Listed,
+    Changed,
+    Deleted,
 }
 
 /// How a watch continues after an error.
@@ -61,8 +81,11 @@ pub async fn watch<K>(api: Api<K>, params: ListParams, cache: impl Cache<K>)
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
+    let requests = Request::new(api.resource_url());
+    let client = api.into_client();
+    let backoff = DefaultBackoff::default();
     let mut watcher =
-        Watcher { api, params, cache, version: None, backoff: DefaultBackoff::default() };
+        Watcher { client, requests, params, cache, version: None, backoff, kind: PhantomData };
     // Whether a 410 has caused the last list.
     let mut had_expired = false;
     let mut list_ended = Instant::now();
@@ -95,7 +118,9 @@ where
 }
 
 struct Watcher<K, C> {
-    api: Api<K>,
+    client: Client,
+    requests: Request,
+    kind: PhantomData<fn() -> K>,
     params: ListParams,
     cache: C,
     /// Where the watch resumes, or `None` if a list is due.
@@ -113,14 +138,18 @@ where
     async fn list(&mut self) -> Result<(), Error> {
         self.cache.list_requested();
 
+        let failed = |error| Error::InitialListFailed(kube::Error::SerdeError(error));
         let mut params = self.params.clone();
         loop {
-            let page = self.api.list(&params).await.map_err(Error::InitialListFailed)?;
+            let page = self.read_page(&params).await.map_err(Error::InitialListFailed)?;
             // All pages of a list have the same resourceVersion.
             let version = page.metadata.resource_version.filter(|version| !version.is_empty());
             let version = version.ok_or(Error::NoResourceVersion)?;
-            for object in page.items {
-                self.cache.listed(object, &version);
+            for item in page.items.unwrap_or_default() {
+                match item {
+                    Ok(object) => self.cache.listed(object, &version),
+                    Err(object) => self.cache.unreadable(*object, Seen::Listed).map_err(failed)?,
+                }
             }
 
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
@@ -132,14 +161,24 @@ where
         }
     }
 
+    async fn read_page(&mut self, params: &ListParams) -> kube::Result<Page<Parsed<K>>> {
+        let request = self.requests.list(params).map_err(kube::Error::BuildRequest)?;
+        let text = self.client.request_text(request).await?;
+        parse_page(&text).map_err(kube::Error::SerdeError)
+    }
+
     /// Follows one watch until it ends or falls silent, or until the cache wants a list.
     async fn follow(&mut self, version: &str) -> Result<(), Error> {
         let params = WatchParams {
             label_selector: self.params.label_selector.clone(),
             ..WatchParams::default().timeout(WATCH_SECONDS)
         };
-        let api = self.api.clone();
-        let Some(events) = self.unless_list_is_wanted(api.watch(&params, version)).await else {
+        let request = self.requests.watch(&params, version).map_err(kube::Error::BuildRequest);
+        let request = request.map_err(Error::WatchStartFailed)?;
+        let client = self.client.clone();
+        let Some(events) =
+            self.unless_list_is_wanted(client.request_events::<Value>(request)).await
+        else {
             return Ok(());
         };
         let mut events = pin!(events.map_err(Error::WatchStartFailed)?);
@@ -149,13 +188,9 @@ where
         {
             match event.map_err(Error::WatchFailed)? {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
-                    self.advance_to(&object)?;
-                    self.cache.changed(object);
+                    self.deliver(object, Seen::Changed)?;
                 }
-                WatchEvent::Deleted(object) => {
-                    self.advance_to(&object)?;
-                    self.cache.deleted(&object);
-                }
+                WatchEvent::Deleted(object) => self.deliver(object, Seen::Deleted)?,
                 WatchEvent::Bookmark(bookmark) => {
                     self.version = Some(bookmark.metadata.resource_version);
                 }
@@ -163,6 +198,26 @@ where
             }
         }
         Ok(())
+    }
+
+    /// Hands the object of an event to the cache.
+    fn deliver(&mut self, object: Value, seen: Seen) -> Result<(), Error> {
+        let failed = |error| Error::WatchFailed(kube::Error::SerdeError(error));
+        match parse_object::<K>(object).map_err(failed)? {
+            Ok(object) => {
+                self.advance_to(object.meta())?;
+                if seen == Seen::Deleted {
+                    self.cache.deleted(&object);
+                } else {
+                    self.cache.changed(object);
+                }
+                Ok(())
+            }
+            Err(object) => {
+                self.advance_to(&object.metadata)?;
+                self.cache.unreadable(*object, seen).map_err(failed)
+            }
+        }
     }
 
     async fn unless_list_is_wanted<T>(&mut self, response: impl Future<Output = T>) -> Option<T> {
@@ -176,9 +231,9 @@ where
         }
     }
 
-    fn advance_to(&mut self, object: &K) -> Result<(), Error> {
+    fn advance_to(&mut self, metadata: &ObjectMeta) -> Result<(), Error> {
         // Without the event's resourceVersion, the watch cannot resume, and a list is due.
-        self.version = object.meta().resource_version.clone().filter(|version| !version.is_empty());
+        self.version = metadata.resource_version.clone().filter(|version| !version.is_empty());
         if self.version.is_none() {
             return Err(Error::NoResourceVersion);
         }
@@ -187,15 +242,22 @@ where
     }
 }
 
-/// The HTTP status with which the API server has refused a list or ended a watch.
-pub fn http_status(error: &Error) -> Option<u16> {
+/// The answer with which the API server has refused a list or ended a watch.
+fn answer_in(error: &Error) -> Option<&Status> {
     match error {
         Error::InitialListFailed(kube::Error::Api(status))
         | Error::WatchStartFailed(kube::Error::Api(status))
         | Error::WatchFailed(kube::Error::Api(status))
-        | Error::WatchError(status) => Some(status.code),
+        | Error::WatchError(status) => Some(status),
         _ => None,
     }
+}
+
+/// The HTTP status with which the API server has refused a list or ended a watch. A 404 counts only
+/// if it says that the kind is not served, which a proxy's page does not.
+pub fn http_status(error: &Error) -> Option<u16> {
+    let status = answer_in(error)?;
+    (status.code != 404 || not_found::is_unserved(status)).then_some(status.code)
 }
 
 /// Whether the API server no longer has the resourceVersion that was asked for.
@@ -220,6 +282,8 @@ mod tests {
     struct Counter {
         so_far: usize,
         listed: usize,
+        /// What the watch has delivered, apart from the readable objects of lists.
+        others: Vec<String>,
     }
 
     impl Cache<ConfigMap> for &mut Counter {
@@ -236,7 +300,15 @@ mod tests {
             self.listed = self.so_far;
         }
 
-        fn changed(&mut self, _: ConfigMap) {}
+        fn changed(&mut self, object: ConfigMap) {
+            self.others.extend(object.metadata.name);
+        }
+
+        fn unreadable(&mut self, object: Unreadable, seen: Seen) -> serde_json::Result<()> {
+            let name = object.metadata.name.as_deref().unwrap();
+            self.others.push(format!("{seen:?} {name}: {}", object.describe()));
+            Ok(())
+        }
 
         fn deleted(&mut self, _: &ConfigMap) {}
 
@@ -276,6 +348,43 @@ mod tests {
             ["watch", "continue"].into_iter().find(has_param).unwrap_or("list")
         });
         (requests.collect(), counter.listed)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unreadable_object_stops_neither_a_list_nor_a_watch() {
+        let good = json!({ "metadata": { "name": "good", "resourceVersion": "3" } });
+        let bad = json!({ "metadata": { "name": "bad", "resourceVersion": "2" }, "immutable": 1 });
+        let list = json!({ "metadata": { "resourceVersion": "1" }, "items": [bad, good] });
+        let events = [("MODIFIED", &bad), ("ADDED", &good), ("DELETED", &bad)]
+            .map(|(kind, object)| format!("{}\n", json!({ "type": kind, "object": object })));
+        let events = Scripted::Response(200, Vec::new(), events.concat());
+        let server = Server::answering([Scripted::ok(&list), events]);
+
+        let mut counter = Counter::default();
+        let watching = watch(Api::all(server.client()), ListParams::default(), &mut counter);
+        timeout(Duration::from_secs(1), watching).await.unwrap_err();
+
+        let why = "bad: invalid type: integer `1`, expected a boolean";
+        let expected = [
+            &format!("Listed {why}"),
+            &format!("Changed {why}"),
+            "good",
+            &format!("Deleted {why}"),
+        ];
+        assert_eq!(counter.others, expected);
+        assert_eq!(counter.listed, 1);
+        assert!(server.requests()[2].query.contains(&"resourceVersion=2".to_owned()));
+    }
+
+    #[rstest]
+    #[case::no_crd("404 page not found", Some(404))]
+    #[case::of_a_proxy("<html>Not Found</html>", None)]
+    fn only_the_api_servers_404_says_that_a_kind_is_missing(
+        #[case] page: &str,
+        #[case] expected: Option<u16>,
+    ) {
+        let status = Status::failure(page, "").with_code(404).boxed();
+        assert_eq!(http_status(&Error::InitialListFailed(kube::Error::Api(status))), expected);
     }
 
     #[rstest]

@@ -153,6 +153,10 @@ impl Operator {
         if snapshot.release_target.is_some() {
             return Observation::Nothing;
         }
+        // A pipeline's target has no status that could show a stall. The log names the object.
+        if !snapshot.unreadable.is_empty() {
+            return Observation::Nothing;
+        }
         let Some(name) = key.target().and_then(|id| id.name.parse().ok()) else {
             return Observation::Nothing;
         };
@@ -239,6 +243,7 @@ impl Operator {
         }
 
         Neighbours {
+            unreadable: take(&mut snapshot.unreadable),
             duplicate_of: snapshot.duplicate_of.clone(),
             scaled_object_used_by: snapshot.scaled_object_owner.clone(),
             held_leases: prefetched.held_lease.iter().cloned().collect(),

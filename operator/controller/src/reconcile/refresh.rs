@@ -231,7 +231,7 @@ impl Operator {
             Some(pods.watch.refresh(&self.reader, &pods.selector))
         });
         if let Some(refresh) = refresh {
-            refresh.await?;
+            Box::pin(refresh).await?;
         }
 
         let live = self.memory.with(key, |state| {

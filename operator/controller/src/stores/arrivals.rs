@@ -9,15 +9,18 @@
 //!
 //! - An answer with an object counts only if it is newer than the mark and than the stored object.
 //!   The watch has then yet to report that change, and will report every later one.
-//! - A completed deletion or a 404 removes the uid that it is about, and nothing older brings that
-//!   uid back.
+//! - A completed deletion or a `NotFound` for the object removes the uid that it is about, and
+//!   nothing older brings that uid back.
 //! - An event replaces a stored object that is not newer than the event.
 //! - A list replaces everything that was stored before it was requested, and whatever else is not
 //!   newer than the list. Once it is complete, it sets the mark. That may be a lower number than
 //!   before, if etcd was restored from a backup.
+//! - An object that cannot be read removes nothing. It counts as unreadable until the watch has
+//!   delivered it again, or has shown that it is gone.
 
 use std::{collections::HashMap, sync::PoisonError};
 
+use belay_adapters::cluster::watch::Unreadable;
 use kube::api::ObjectMeta;
 
 use super::{
@@ -57,6 +60,8 @@ pub(crate) enum Watched<'a> {
     /// The list with this resourceVersion is complete.
     ListEnded(&'a str),
     Changed(Object),
+    ListedUnreadable(&'a Unreadable),
+    BecameUnreadable(&'a Unreadable),
     Deleted(&'a ObjectMeta),
 }
 
@@ -118,10 +123,22 @@ impl Stores {
         self.with_progress(kind, |progress| match watched {
             Watched::ListRequested => self.begin_list(kind, progress),
             Watched::Listed(object, list) => {
+                let id = object.id();
                 self.take_listed(progress, object, Version::parse(list));
+                self.forget_unreadable(kind, &id);
             }
             Watched::ListEnded(list) => self.end_list(kind, progress, Version::parse(list)),
             Watched::Changed(object) => self.take_change(progress, object),
+            Watched::ListedUnreadable(object) => {
+                if let Some(unlisted) = &mut progress.unlisted {
+                    unlisted.remove(&NamespacedName::from_metadata(&object.metadata));
+                }
+                self.put_unreadable(kind, object);
+            }
+            Watched::BecameUnreadable(object) => {
+                progress.mark = Revision::of(&object.metadata).version;
+                self.put_unreadable(kind, object);
+            }
             Watched::Deleted(metadata) => self.take_deletion(kind, progress, metadata),
         });
     }
@@ -151,15 +168,17 @@ impl Stores {
     }
 
     fn take_change(&self, progress: &mut Progress, object: Object) {
+        let kind = object.kind();
         let id = object.id();
         let arrived = Revision::of(object.metadata());
         progress.mark = arrived.version;
 
         let is_outdated = progress.removed.contains_key(&arrived.uid)
-            || self.has_newer(object.kind(), &id, arrived.version);
+            || self.has_newer(kind, &id, arrived.version);
         if !is_outdated {
             self.put(object);
         }
+        self.forget_unreadable(kind, &id);
     }
 
     fn take_deletion(&self, kind: Kind, progress: &mut Progress, metadata: &ObjectMeta) {
@@ -171,11 +190,12 @@ impl Stores {
         if !self.has_newer(kind, &id, deleted.version) {
             self.remove(kind, &id);
         }
+        self.forget_unreadable(kind, &id);
     }
 
     fn begin_list(&self, kind: Kind, progress: &mut Progress) {
-        let stored = self.names(kind).into_iter().map(|id| (id, Since::BeforeList));
-        progress.unlisted = Some(stored.collect());
+        let stored = self.names(kind).into_iter().chain(self.unreadable_names(kind));
+        progress.unlisted = Some(stored.map(|id| (id, Since::BeforeList)).collect());
         for since in progress.removed.values_mut() {
             *since = Since::BeforeList;
         }
@@ -200,6 +220,7 @@ impl Stores {
             if !self.outlasts_list(kind, &id, Some(since), list) {
                 self.remove(kind, &id);
             }
+            self.forget_unreadable(kind, &id);
         }
         progress.removed.retain(|_, since| *since == Since::Later);
         progress.mark = list;

@@ -17,6 +17,7 @@ mod records;
 mod releases;
 mod runs;
 mod snapshot;
+mod unreadable;
 mod version;
 mod watched_release;
 mod watched_workload;
@@ -80,6 +81,7 @@ struct Contents {
     /// The annotations with which operators claim their pauses of KEDA's ScaledObjects.
     claims: Claims,
     groups: groups::Groups,
+    unreadable: unreadable::UnreadableObjects,
 }
 
 impl Stores {

@@ -6,6 +6,7 @@
 use std::collections::{HashSet, VecDeque};
 
 use belay_adapters::cluster::{AnalysisRun, ScaledObject};
+use belay_connect::not_found::Requested;
 use belay_engine::workload::WorkloadObject;
 use rstest::rstest;
 use serde::de::DeserializeOwned;
@@ -34,10 +35,21 @@ struct State {
 enum Arrival {
     Written(State),
     Read(State),
-    Gone { uid: u8 },
+    Gone {
+        uid: u8,
+    },
+    /// A webhook's 404 about another object, as the answer to a write of this uid.
+    False404 {
+        uid: u8,
+    },
     ListRequested,
-    Listed { state: State, list: u8 },
-    ListEnded { list: u8 },
+    Listed {
+        state: State,
+        list: u8,
+    },
+    ListEnded {
+        list: u8,
+    },
     Changed(State),
     Deleted(State),
 }
@@ -163,6 +175,9 @@ impl World {
         {
             add(1, "404", &|world| answer(world, Arrival::Gone { uid }));
         }
+        if let Some(uid) = cached_uid {
+            add(1, "false 404", &|_| Some(Arrival::False404 { uid }));
+        }
 
         add(1, "restore and raise the revision", &|world| {
             world.restore(world.revision + 1);
@@ -285,6 +300,16 @@ fn deliver(stores: &Stores, kind: Kind, arrival: Arrival) {
         Arrival::Gone { uid } => {
             stores.accept(Answer::Gone { kind, id: id(NAME), uid: uid.to_string() });
         }
+        Arrival::False404 { uid } => {
+            let details = json!({ "kind": "configmaps", "name": NAME });
+            let status = json!({ "reason": "NotFound", "details": details });
+            let resource = format!("{kind}s").to_lowercase();
+            let requested =
+                Requested { namespace: Some("shop"), resource: &resource, name: Some(NAME) };
+            if requested.find_missing(&serde_json::from_value(status).unwrap()).is_some() {
+                deliver(stores, kind, Arrival::Gone { uid });
+            }
+        }
         Arrival::ListRequested => stores.follow(kind, Watched::ListRequested),
         Arrival::Listed { state, list } => {
             stores.follow(kind, Watched::Listed(object(kind, state), &list.to_string()));
@@ -311,7 +336,7 @@ fn deliver_without_mark(stores: &Stores, kind: Kind, arrival: Arrival) {
             }
         }
         Arrival::Gone { .. } | Arrival::Deleted(_) => stores.remove(kind, &id(NAME)),
-        Arrival::ListRequested | Arrival::ListEnded { .. } => {}
+        Arrival::False404 { .. } | Arrival::ListRequested | Arrival::ListEnded { .. } => {}
     }
 }
 
@@ -419,6 +444,16 @@ fn the_stores_equal_the_server_once_all_has_arrived(#[case] kind: Kind, #[case] 
 fn without_the_mark_a_late_answer_brings_a_deleted_object_back() {
     let fault = play_every_order(Kind::Release, deliver_without_mark, 3).unwrap_err();
     assert!(fault.starts_with("the stores differ from the server: they have Some"), "{fault}");
+}
+
+#[test]
+fn if_every_404_counted_a_false_one_would_remove_a_live_object() {
+    let believe = |stores: &Stores, kind, arrival| match arrival {
+        Arrival::False404 { uid } => deliver(stores, kind, Arrival::Gone { uid }),
+        _ => deliver(stores, kind, arrival),
+    };
+    let fault = play_every_order(DEPLOYMENT, believe, 3).unwrap_err();
+    assert!(fault.contains("they have None") && fault.contains("false 404"), "{fault}");
 }
 
 #[rstest]

@@ -36,6 +36,8 @@ pub(crate) struct Snapshot {
     pub(crate) former_targets: Vec<Arc<ReleaseTarget>>,
     pub(crate) releases: Vec<Arc<Release>>,
     pub(crate) rollbacks: Vec<Arc<Rollback>>,
+    /// Describes each object of the target or its group that cannot be read.
+    pub(crate) unreadable: Vec<String>,
     /// The older workload with the same target name, as `Kind/name`.
     pub(crate) duplicate_of: Option<String>,
     /// The older workload with the same ScaledObject, as `Kind/name`.
@@ -111,6 +113,7 @@ impl Contents {
         if let Some(id) = &snapshot.target {
             snapshot.releases = self.releases.of_target(id, &snapshot.group);
             snapshot.rollbacks = self.rollbacks.of_target(id).cloned().collect();
+            snapshot.unreadable = self.unreadable_objects(id);
         }
         if let Some(workload) = snapshot.workload.clone() {
             self.add_scaled_object(&mut snapshot, &workload);

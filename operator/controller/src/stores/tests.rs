@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use belay_adapters::cluster::watch::Unreadable;
 use belay_engine::{observed::Accuracy, workload::WorkloadObject};
+use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::*;
@@ -460,4 +462,72 @@ fn until_releases_are_listed_other_targets_count_at_their_worst(
         (snapshot.accuracy_elsewhere, snapshot.failed_elsewhere.len()),
         (Accuracy::Exact, 0)
     );
+}
+
+fn unreadable(object: Value) -> Unreadable {
+    let metadata = serde_json::from_value(object["metadata"].clone()).unwrap();
+    Unreadable { metadata, json: object, error: serde::de::Error::custom("no time") }
+}
+
+#[rstest]
+#[case::corrected(|stores: &Stores, good: Release| {
+    stores.follow(Kind::Release, Watched::Changed(good.into()));
+})]
+#[case::deleted(|stores: &Stores, good: Release| {
+    stores.follow(Kind::Release, Watched::Deleted(&good.metadata));
+})]
+#[case::no_longer_listed(|stores: &Stores, _| {
+    stores.follow(Kind::Release, Watched::ListRequested);
+    stores.follow(Kind::Release, Watched::ListEnded("9"));
+})]
+fn an_unreadable_release_stops_only_its_group_and_is_not_taken_for_deleted(
+    #[case] end: fn(&Stores, Release),
+    #[values(false, true)] was_stored: bool,
+) {
+    let test = test_stores();
+    let stores = &test.stores;
+    for (name, group) in [("web", "shop"), ("worker", "shop"), ("other", "")] {
+        deployment(name, 1, "01", &[("repo", "acme/web"), ("group", group)]).put(stores);
+    }
+    let good = |version| release("web", "v1", version, &json!({}));
+    if was_stored {
+        good(2).put(stores);
+    }
+    let stopped = || ["web", "worker", "other"].map(|name| test.snapshot_of(name).unreadable.len());
+
+    let bad = unreadable(json!(good(3)));
+    stores.follow(Kind::Release, Watched::BecameUnreadable(&bad));
+    stores.follow(Kind::Release, Watched::ListRequested);
+    stores.follow(Kind::Release, Watched::ListedUnreadable(&bad));
+    stores.follow(Kind::Release, Watched::ListEnded("3"));
+    assert_eq!(stopped(), [1, 1, 0]);
+    assert_eq!(test.snapshot_of("web").unreadable, ["the Release web-v1 cannot be read: no time"]);
+    assert_eq!(stores.release("shop", "web-v1").is_some(), was_stored);
+
+    test.enqueued();
+    end(stores, good(4));
+    assert_eq!(stopped(), [0, 0, 0]);
+    assert!(test.enqueued().contains(&"target shop/worker".to_owned()));
+}
+
+#[rstest]
+#[case(DEPLOYMENT, json!({}))]
+#[case(Kind::ReleaseTarget, json!({}))]
+#[case(Kind::Rollback, json!({ "toReleaseRef": { "target": "web" } }))]
+#[case(Kind::Policy, json!({ "targetName": "web" }))]
+#[case(Kind::AnalysisRun, json!({}))]
+fn an_unreadable_object_of_any_kind_finds_its_target(#[case] kind: Kind, #[case] spec: Value) {
+    let stores = test_stores().stores;
+    let owner = json!({ "apiVersion": "", "kind": "Release", "name": "web-1", "uid": "r" });
+    let metadata = json!({
+        "name": "web", "namespace": "shop", "ownerReferences": [owner],
+        "annotations": { "belay.dev/repo": "acme/web" },
+    });
+    let bad = unreadable(json!({ "metadata": metadata, "spec": spec }));
+    stores.follow(kind, Watched::BecameUnreadable(&bad));
+
+    let snapshot = stores.snapshot(&Key::Target(id("web")));
+    assert_eq!(snapshot.unreadable, [format!("the {kind} web cannot be read: no time")]);
+    assert_eq!(snapshot.workload.is_some(), kind == DEPLOYMENT);
+    assert_eq!(snapshot.release_target.is_some(), kind == Kind::ReleaseTarget);
 }

@@ -12,6 +12,10 @@ use crate::{group::Group, hold::HoldRecord};
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Neighbours {
+    /// Describes each object of the target or its group that cannot be read. The other facts then
+    /// lack it, or have it as it was before.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<String>,
     /// An older workload with the same target name, as `Kind/name`.
     pub duplicate_of: Option<String>,
     /// An older workload that uses the same ScaledObject, as `Kind/name`.

@@ -67,11 +67,10 @@ pub enum ImageAnswer {
         #[serde(default)]
         missing_platforms: Vec<String>,
         /// The build date in the image's configuration. It is read only for a target that follows a
-        /// registry.
+        /// registry, or whose plan asks for it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         built: Option<Timestamp>,
-        /// The image's labels and manifests. Like `built`, they are read only for a target that
-        /// follows a registry.
+        /// The image's labels and manifests. They are read together with `built`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         details: Option<Box<ImageDetails>>,
     },

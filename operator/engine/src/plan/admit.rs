@@ -1,7 +1,8 @@
 //! Checks that this operator may act on the workload at all.
 //!
-//! It may not if a fact is unknown, if the annotations are invalid or were replaced by accident, as
-//! by `kubectl rollout undo`, or if another operator or workload has the same target.
+//! It may not if a fact is unknown or an object unreadable, if the annotations are invalid or were
+//! replaced by accident, as by `kubectl rollout undo`, or if another operator or workload has the
+//! same target.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -47,6 +48,13 @@ pub(super) fn admit<'a>(
     }
 
     let admission = Admission { observed, workload, record: record.as_ref(), settings, now };
+    // The object may carry a block or the saved settings, so nothing is decided without it.
+    if let Some(neighbours) = observed.neighbours.value()
+        && !neighbours.unreadable.is_empty()
+    {
+        return Break(admission.stall(Stall::UnreadableObject, neighbours.unreadable.join("; ")));
+    }
+
     let target = Target::new(observed, settings, now);
     if settings.may_write(&observed.namespace)
         && let Some(plan) = admission.correct_settings(target.as_ref().ok())
@@ -60,7 +68,9 @@ pub(super) fn admit<'a>(
             return Break(Plan { step: admission.unfollow(), ..Plan::default() });
         }
         Err(NoTarget::Unknown(why)) => return Break(admission.report_unknown(why)),
-        Err(NoTarget::Invalid(problems)) => return Break(admission.report_invalid(problems)),
+        Err(NoTarget::Invalid(problems)) => {
+            return Break(admission.stall(Stall::InvalidConfig, problems));
+        }
     };
 
     claim(&target)?;
@@ -168,7 +178,8 @@ impl Admission<'_> {
         if self.is_our_record() { plan } else { Plan { status: None, ..plan } }
     }
 
-    fn report_invalid(&self, problems: String) -> Plan {
+    /// Stalls a target for which nothing can be planned.
+    fn stall(&self, stall: Stall, problems: String) -> Plan {
         let Self { observed, workload, settings, now, .. } = *self;
         let stored = self.stored_status();
 
@@ -181,15 +192,15 @@ impl Admission<'_> {
             None => !self.is_our_record(),
         };
         if has_other_owner {
-            return report_as_event(StalledReason::InvalidConfig, problems);
+            return report_as_event(stall.reason(), problems);
         }
 
-        // The later stages do not run for invalid annotations, so a pause must be dropped here.
+        // The later stages do not run, so a pause must be dropped here.
         match pause::drop_any(observed, stored, settings, now) {
             Some(step) if settings.may_write(&observed.namespace) => {
                 Plan { step: Some(step), ..Plan::default() }
             }
-            _ => report::invalid_config(problems.into(), workload, settings, stored, now),
+            _ => report::stalled(stall, problems.into(), workload, settings, stored, now),
         }
     }
 }
@@ -220,7 +231,8 @@ fn wait_for_opt_in(target: &Target<'_>, message: Message) -> Plan {
         Note::OptInNeeded.condition(ConditionStatus::True, &message.to_string(), None, since);
 
     let Target { workload, operator, stored_status, now, .. } = *target;
-    let mut plan = report::invalid_config(message, workload, operator, stored_status, now);
+    let mut plan =
+        report::stalled(Stall::InvalidConfig, message, workload, operator, stored_status, now);
     if let Some(status) = &mut plan.status {
         status.conditions.push(note);
     }

@@ -301,3 +301,18 @@ fn a_workload_that_is_being_deleted_is_left_alone(#[case] is_gone: bool) {
     }
     assert_eq!(case.plan(), Plan::default());
 }
+
+#[test]
+fn an_unreadable_object_stalls_its_target_until_it_can_be_read() {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    let problem = "the Release web-1234567 cannot be read: no time";
+    case.neighbours().unreadable = vec![problem.to_owned()];
+    assert_eq!(case.work(DAY), []);
+    assert_eq!(case.stalled().as_deref(), Some("UnreadableObject"));
+    assert_eq!(case.message("Stalled"), problem);
+
+    case.neighbours().unreadable.clear();
+    assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
+    assert_eq!(case.stalled(), None);
+}

@@ -17,6 +17,7 @@ pub mod helm_record;
 pub mod kubeconfig;
 mod name_lookup;
 mod no_proxy;
+pub mod not_found;
 mod overrides;
 mod plugin;
 mod pod;

@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
+use belay_connect::{
+    not_found::{Missing, Requested},
+    redact::one_line,
+};
 use belay_engine::workload::WorkloadKind;
+use futures::{FutureExt as _, future::BoxFuture};
 use kube::{
     Api, Resource,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, ObjectList, TypeMeta},
@@ -64,11 +69,36 @@ impl Cluster {
         name: &str,
     ) -> Result<Option<DynamicObject>, Error> {
         let attempt = format!("get {} \"{name}\"", resource_name(kind));
-        match self.request(&attempt, self.api(kind, namespace).get(name)).await {
+        let requested = Requested { namespace, resource: &kind.plural, name: Some(name) };
+        let api = self.api(kind, namespace);
+        match self.find(&attempt, requested, api.get(name).boxed()).await? {
             Ok(object) => Ok(Some(object)),
-            Err(error) if is_not_served(&error) => Err(not_served_error(kind)),
-            Err(error) if error.class == ErrorClass::NotFound => Ok(None),
-            Err(error) => Err(error),
+            Err(Missing::Object | Missing::Namespace) => Ok(None),
+            Err(Missing::Kind) => Err(not_served_error(kind)),
+        }
+    }
+
+    /// Like [`Self::request`], but tells what a 404 says is missing. One that says nothing, such as
+    /// a proxy's page, is an ordinary failure.
+    async fn find<T>(
+        &self,
+        attempt: &str,
+        requested: Requested<'_>,
+        request: BoxFuture<'_, kube::Result<T>>,
+    ) -> Result<Result<T, Missing>, Error> {
+        let answer = async {
+            match request.await {
+                Err(kube::Error::Api(status)) if status.code == 404 => Ok(Err(status)),
+                other => other.map(Ok),
+            }
+        };
+
+        match self.request(attempt, answer).await? {
+            Ok(found) => Ok(Ok(found)),
+            Err(status) => requested.find_missing(&status).map(Err).ok_or_else(|| {
+                let page = one_line(&status.message);
+                Error::other(format!("{attempt}: the answer 404 is not about that: {page}"))
+            }),
         }
     }
 
@@ -123,10 +153,11 @@ impl Cluster {
         params: &ListParams,
     ) -> Result<ObjectList<DynamicObject>, Error> {
         let attempt = format!("list {}", resource_name(kind));
-        match self.request(&attempt, self.api(kind, namespace).list(params)).await {
+        let requested = Requested { namespace, resource: &kind.plural, name: None };
+        let api = self.api(kind, namespace);
+        match self.find(&attempt, requested, api.list(params).boxed()).await? {
             Ok(page) => Ok(ObjectList { items: with_types(page.items, kind), ..page }),
-            Err(error) if error.class == ErrorClass::NotFound => Err(not_served_error(kind)),
-            Err(error) => Err(error),
+            Err(_) => Err(not_served_error(kind)),
         }
     }
 
@@ -200,11 +231,6 @@ pub fn resource_name(kind: &ApiResource) -> String {
 /// Whether the API server has refused a request as malformed, for example for its selector.
 pub(super) fn is_bad_request(error: &Error) -> bool {
     error.has_reason("BadRequest")
-}
-
-/// Whether a 404 means that the kind is not served. A 404 for a missing object names that object.
-fn is_not_served(error: &Error) -> bool {
-    error.class == ErrorClass::NotFound && !error.names_object
 }
 
 fn not_served_error(kind: &ApiResource) -> Error {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::target::TargetStatus;
+use belay_connect::not_found::{Missing, Requested};
 use futures::future::join_all;
 use http::StatusCode;
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
@@ -55,15 +56,17 @@ impl Cluster {
         let (head, body) = self.client.send(request.map(Body::from)).await?.into_parts();
         let body = body.collect_bytes().await?;
 
-        let lease = match head.status {
-            StatusCode::OK => Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?),
-            StatusCode::NOT_FOUND => None,
-            other => {
-                // Report the failure as kube's own methods do. The body may not be a `Status`.
-                let code = other.as_u16();
-                let status = Status { code, ..serde_json::from_slice(&body).unwrap_or_default() };
+        let lease = if head.status == StatusCode::OK {
+            Some(serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?)
+        } else {
+            // Report a failure as kube's own methods do. The body may not be a `Status`.
+            let code = head.status.as_u16();
+            let status = Status { code, ..serde_json::from_slice(&body).unwrap_or_default() };
+            let requested = Requested { namespace: None, resource: "leases", name: Some(name) };
+            if code != 404 || requested.find_missing(&status) != Some(Missing::Object) {
                 return Err(kube::Error::Api(status.into()));
             }
+            None
         };
 
         let date = head.headers.get(http::header::DATE);

@@ -135,11 +135,15 @@ fn a_response_that_is_not_a_deployment_is_an_error(#[case] body: &str) {
 
 #[rstest]
 #[case::the_servers_own(
-    r#"{"kind":"Status","reason":"NotFound","message":"deployments.apps \"web\" not found","details":{"name":"web"}}"#,
+    r#"{"kind":"Status","reason":"NotFound","message":"deployments.apps \"web\" not found","details":{"kind":"deployments","name":"web"}}"#,
     true
 )]
 #[case::of_another_object(
-    r#"{"kind":"Status","reason":"NotFound","message":"no","details":{"name":"api"}}"#,
+    r#"{"kind":"Status","reason":"NotFound","message":"no","details":{"kind":"deployments","name":"api"}}"#,
+    false
+)]
+#[case::of_another_kind(
+    r#"{"kind":"Status","reason":"NotFound","message":"no","details":{"kind":"secrets","name":"web"}}"#,
     false
 )]
 #[case::no_such_path(r#"{"kind":"Status","reason":"NotFound","message":"the server could not find the requested resource","details":{}}"#, false)]
@@ -149,5 +153,5 @@ fn only_the_api_servers_own_404_means_that_there_is_no_object(
     #[case] body: &str,
     #[case] expected: bool,
 ) {
-    assert_eq!(check_not_found("web", body.as_bytes()).is_ok(), expected);
+    assert_eq!(check_not_found("deployments", "web", body.as_bytes()).is_ok(), expected);
 }

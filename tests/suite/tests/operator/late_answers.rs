@@ -10,9 +10,11 @@ use belay_api::{
 use belay_operator::admin::Inspect as _;
 use belay_suite::operator::{Bed, Running, Wiring, reason};
 use belay_testkit::{
+    cluster::restore::Revision,
     fate::Fate,
-    fault::{Answer, Calls, Fault, FaultPlan, Hold, Nth, Verb},
+    fault::{Answer, Calls, Fault, FaultPlan, Hold, Nth, PatchKind, Verb},
     kubelet::{Kubelet, Pace},
+    objects::Workload,
     wait,
 };
 use http::{HeaderValue, StatusCode, header::RETRY_AFTER};
@@ -21,13 +23,14 @@ use kube::{
     Api,
     api::{DeleteParams, ListParams, PostParams},
 };
+use rstest::rstest;
 use serde_json::json;
 
 use crate::{
     automation::policy,
     notifications::Webhook,
     support::{
-        following_to, kubectl, polls, release, release_name, roll, stalled, traced,
+        APP, REPO, following_to, kubectl, polls, release, release_name, roll, stalled, traced,
         wait_for_release, wait_for_target,
     },
 };
@@ -144,16 +147,28 @@ async fn a_namespace_that_is_created_again_starts_afresh() -> Result<()> {
     operator.stop().await
 }
 
+#[rstest]
+#[case::plain(Revision::OfBackup)]
+#[case::exhaustive_raised(Revision::Raised)]
 #[tokio::test]
-async fn an_update_that_a_restore_of_etcd_has_undone_is_repeated() -> Result<()> {
+async fn an_update_that_a_restore_of_etcd_has_undone_is_repeated(
+    #[case] revision: Revision,
+) -> Result<()> {
     let bed = Bed::apart("restore").await?;
     let operator = bed.following(Wiring::default()).await?;
     at_rest(&bed, "v1.0.0").await?;
     let backup = bed.world.cluster.back_up().await?;
+    let lease_version = || kubectl(&bed, &["get", "leases", "-o=jsonpath={..resourceVersion}"]);
+    let backed_up = lease_version().await?;
     roll(&bed, "v1.1.0").await?;
     at_rest(&bed, "v1.1.0").await?;
+    bed.wait("a renewal of the Lease", || async {
+        ensure!(lease_version().await? != backed_up);
+        Ok(())
+    })
+    .await?;
 
-    bed.world.cluster.restore(backup).await?;
+    bed.world.cluster.restore(backup, revision).await?;
 
     // The watches have backed off while the API server was down.
     wait::until("the update to be repeated", 2 * wait::SOON, || async {
@@ -164,6 +179,75 @@ async fn an_update_that_a_restore_of_etcd_has_undone_is_repeated() -> Result<()>
     .await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
     still_rolls_back(&bed, "1.1.0").await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn a_false_404_removes_no_workload() -> Result<()> {
+    let bed = Bed::new("false404").await?;
+    let plan = FaultPlan::new();
+    let operator = bed.following(through(&bed, &plan)?).await?;
+
+    // The first hits the read before a verdict, and the second a write.
+    let page = Answer::new(StatusCode::NOT_FOUND).body("<html>Not Found</html>");
+    let deployments = |verb| Calls::any().verb(verb).resource("deployments");
+    plan.inject(deployments(Verb::Get), Nth::Only(1), Fault::Answer(page));
+    let of_webhook = json!({
+        "status": "Failure", "reason": "NotFound", "details": { "kind": "configmaps", "name": "web" },
+    });
+    let of_webhook = Answer::new(StatusCode::NOT_FOUND).body(of_webhook.to_string());
+    plan.inject(
+        deployments(Verb::Patch(PatchKind::Apply)),
+        Nth::Only(1),
+        Fault::Answer(of_webhook),
+    );
+
+    still_rolls_back(&bed, "1.0.0").await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn an_unreadable_release_stalls_only_its_target() -> Result<()> {
+    let bed = Bed::new("unreadable").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let other = Workload::deployment("other").replicas(1).image(APP, &bed.image("1.0.0"));
+    let other = other.annotation("belay.dev/repo", REPO).annotation("belay.dev/bake", "1s");
+    bed.create(&other, "helm").await?;
+    bed.wait_for_healthy("other", "v1.0.0").await?;
+
+    let name = release_name(&bed, "web", "v1.0.0").await?;
+    let set_time = async |time: &str| {
+        let path = "/status/conditions/0/lastTransitionTime";
+        let patch = json!([{ "op": "replace", "path": path, "value": time }]).to_string();
+        let words =
+            ["patch", "release", &name, "--subresource=status", "--type=json", "-p", &patch];
+        kubectl(&bed, &words).await
+    };
+    let is_stalled = || async {
+        let message = stalled(&bed, "web", StalledReason::UnreadableObject).await?;
+        ensure!(message.contains(&format!("the Release {name} cannot be read")), "{message}");
+        Ok(())
+    };
+    let runs = async |name: &str, tag: &str| {
+        bed.wait(&format!("{name} to run {tag}"), || async {
+            ensure!(bed.live(name).await? == bed.image(tag));
+            Ok(())
+        })
+        .await
+    };
+
+    // The watch meets it first, and then the list of the next operator.
+    set_time("2026-01-01T11:45:00:123Z").await?;
+    is_stalled().await?;
+    operator.stop().await?;
+    let operator = Running::start(&bed, Wiring::default())?;
+    bed.release("v1.1.0").await?;
+    runs("other", "1.1.0").await?;
+    is_stalled().await?;
+    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+
+    set_time("2026-01-01T11:45:00Z").await?;
+    runs("web", "1.1.0").await?;
     operator.stop().await
 }
 

@@ -136,8 +136,7 @@ async fn a_chart_that_renders_nothing_upgrades_as_with_plain_helm(
 
 #[tokio::test]
 async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result<()> {
-    let absent = json!({ "kind": "Status", "reason": "NotFound", "message": "no", "details": { "name": WEB } });
-    let server = FakeServer::answering(Answer::json("404 Not Found", &absent)).await?;
+    let server = FakeServer::answering(Answer::not_found(WEB)).await?;
     let ended = Belay::at(&server.url(), "shpo")?.run().await?;
     assert_eq!(ended.passed(), WEB_MANIFEST.as_bytes());
     let report = ended.report();

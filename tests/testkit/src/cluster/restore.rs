@@ -18,6 +18,15 @@ const FILLER_KEY: &str = "ZmlsbGVy";
 #[derive(Debug)]
 pub struct Backup(PathBuf);
 
+/// What a restore does with etcd's revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Revision {
+    /// It is raised and compacted as Kubernetes advises, so that every watch gets 410.
+    Raised,
+    /// It goes back to the backup's, so that a watch waits in silence for one that lies ahead.
+    OfBackup,
+}
+
 impl Cluster {
     /// Copies etcd's data. Use this only on a control plane that no other test shares.
     pub async fn back_up(&self) -> Result<Backup, TestbedError> {
@@ -32,9 +41,8 @@ impl Cluster {
         Ok(Backup(copy))
     }
 
-    /// Restores a backup as Kubernetes advises. It stops the control plane, and raises and compacts
-    /// etcd's revision, so that every watch gets 410 and lists again.
-    pub async fn restore(&self, backup: Backup) -> Result<(), TestbedError> {
+    /// Stops the control plane, restores a backup, and starts it again.
+    pub async fn restore(&self, backup: Backup, revision: Revision) -> Result<(), TestbedError> {
         let ([etcd, apiserver, others @ ..], Some(url)) =
             (self.processes.as_slice(), &self.etcd_url)
         else {
@@ -54,8 +62,10 @@ impl Cluster {
 
         self.run.spawn_again(etcd)?;
         control_plane::wait_for_etcd(etcd, url).await?;
-        while raise_revision(url).await? <= last_revision {}
-        call_etcd(url, "compaction", &json!({ "revision": last_revision })).await?;
+        if revision == Revision::Raised {
+            while raise_revision(url).await? <= last_revision {}
+            call_etcd(url, "compaction", &json!({ "revision": last_revision })).await?;
+        }
 
         self.run.spawn_again(apiserver)?;
         control_plane::wait_for_apiserver(apiserver, &self.admin()?).await?;

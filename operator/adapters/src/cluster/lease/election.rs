@@ -3,6 +3,9 @@
 //! The leader measures its term from before it sends a renewal, and a standby from after it sees
 //! one. The leader therefore stops before a standby takes over, whatever their nodes' wall clocks
 //! say.
+//!
+//! The Lease is also the one object that the operator keeps reading. So it shows a restore of etcd,
+//! after which resourceVersions are lower than before.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -67,13 +70,23 @@ impl Election {
     /// Spawns the election on the current runtime. Failed requests are logged and retried.
     pub fn start(client: Client, clock: Clock, settings: LeaseSettings) -> Self {
         let (role, role_receiver) = watch::channel(Role::Unknown);
+        let (restores, restores_receiver) = watch::channel(());
         let (stop, stopped) = oneshot::channel();
         let sender = ApiSender::new(client, clock.clone(), settings.renew_interval());
-        let candidate = Candidate { sender, clock, settings, role, other_holder: None };
+        let candidate = Candidate {
+            sender,
+            clock,
+            settings,
+            role,
+            restores,
+            last_version: None,
+            other_holder: None,
+        };
 
         let mut task = JoinSet::new();
         task.spawn(candidate.run(stopped));
-        Self { leadership: Leadership(role_receiver), stop, task }
+        let leadership = Leadership { role: role_receiver, restores: restores_receiver };
+        Self { leadership, stop, task }
     }
 
     /// Returns a handle that tells whether this process leads.
@@ -98,6 +111,9 @@ struct Candidate {
     clock: Clock,
     settings: LeaseSettings,
     role: watch::Sender<Role>,
+    restores: watch::Sender<()>,
+    /// The Lease's resourceVersion in the last answer.
+    last_version: Option<u128>,
     other_holder: Option<OtherHolder>,
 }
 
@@ -142,7 +158,7 @@ impl Candidate {
     }
 
     /// Removes this process from the Lease, if it is the holder.
-    async fn release(&self) -> Result<(), RequestError> {
+    async fn release(&mut self) -> Result<(), RequestError> {
         let Some(lease) = self.read().await? else { return Ok(()) };
         match without_holder(lease, &self.settings) {
             Some(released) => self.write(&released).await,
@@ -197,12 +213,28 @@ impl Candidate {
         Lease { metadata: ObjectMeta { name, ..ObjectMeta::default() }, spec: None }
     }
 
-    async fn read(&self) -> Result<Option<Lease>, RequestError> {
-        self.sender.get_opt(&self.settings.namespace, &self.settings.name).await
+    async fn read(&mut self) -> Result<Option<Lease>, RequestError> {
+        let lease = self.sender.get_opt(&self.settings.namespace, &self.settings.name).await?;
+        if let Some(lease) = &lease {
+            self.track_version(lease);
+        }
+        Ok(lease)
+    }
+
+    fn track_version(&mut self, lease: &Lease) {
+        let version = lease.metadata.resource_version.as_deref().and_then(|text| text.parse().ok());
+        if version.is_some() && version < self.last_version {
+            tracing::warn!(
+                "the Lease is older than before, as after a restore of etcd; will list everything \
+                 again"
+            );
+            self.restores.send_replace(());
+        }
+        self.last_version = version;
     }
 
     /// Creates the Lease, or replaces it if it has not changed since it was read.
-    async fn write(&self, lease: &Lease) -> Result<(), RequestError> {
+    async fn write(&mut self, lease: &Lease) -> Result<(), RequestError> {
         let LeaseSettings { namespace, name, .. } = &self.settings;
         let operation = describe_operation::<Lease>("write", namespace, name);
         let body = json_body(&operation, lease)?;
@@ -214,7 +246,8 @@ impl Candidate {
         } else {
             leases.create(&params, body)
         };
-        self.sender.send::<Lease>(&operation, request).await?;
+        let written = self.sender.send(&operation, request).await?;
+        self.track_version(&written);
         Ok(())
     }
 }

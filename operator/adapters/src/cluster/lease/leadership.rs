@@ -1,6 +1,10 @@
 //! This process's role in the election, and a client that writes only while this process leads.
 
-use std::{future::poll_fn, pin::pin, task::Poll};
+use std::{
+    future::{pending, poll_fn},
+    pin::pin,
+    task::Poll,
+};
 
 use http::{Method, Request, Response};
 use kube::{Client, client::Body};
@@ -24,17 +28,41 @@ pub enum Role {
 
 /// A handle for following this process's role.
 #[derive(Debug, Clone)]
-pub struct Leadership(pub(super) watch::Receiver<Role>);
+pub struct Leadership {
+    pub(super) role: watch::Receiver<Role>,
+    pub(super) restores: watch::Receiver<()>,
+}
+
+/// Tells of the restores of etcd that the Lease shows.
+#[derive(Debug, Clone)]
+pub struct Restores(watch::Receiver<()>);
+
+impl Restores {
+    /// Waits for a restore. One that has happened since the last call counts too.
+    pub async fn next(&mut self) {
+        if self.0.changed().await.is_err() {
+            // The election has ended, and the operator ends with it.
+            pending::<()>().await;
+        }
+    }
+}
 
 impl Leadership {
     /// Whether this process may write now.
     pub fn is_leader(&self) -> bool {
-        matches!(*self.0.borrow(), Role::Leader { until } if Instant::now() < until)
+        matches!(*self.role.borrow(), Role::Leader { until } if Instant::now() < until)
+    }
+
+    /// Follows the restores of etcd from now on.
+    pub fn restores(&self) -> Restores {
+        let mut restores = self.restores.clone();
+        restores.mark_unchanged();
+        Restores(restores)
     }
 
     /// Waits for a matching role. Returns `None` if the election ends first.
     pub async fn wait_for(&self, is_wanted: impl FnMut(&Role) -> bool) -> Option<Role> {
-        let mut roles = self.0.clone();
+        let mut roles = self.role.clone();
         let role = roles.wait_for(is_wanted).await.ok()?;
         Some(role.clone())
     }

@@ -10,6 +10,6 @@ mod tests;
 
 pub use self::{
     election::{Election, LEASE_RETRY, LeaseSettings},
-    leadership::{Leadership, Role},
+    leadership::{Leadership, Restores, Role},
     observer::{LeaseObserver, LeaseState},
 };

@@ -229,7 +229,7 @@ mod tests {
     #[case::invalid_name("belay/../op", 0)]
     #[tokio::test]
     async fn a_missing_lease_is_not_held(#[case] instance: &str, #[case] requests: usize) {
-        let missing = Scripted::refusal(404, "NotFound", "", json!({ "name": "op" }));
+        let missing = Scripted::not_found("leases", "op");
         let server = Server::answering([missing]);
         let state = LeaseObserver::new(server.client()).read_state(instance).await;
         assert_eq!((state.is_held(), server.lines().len()), (false, requests));

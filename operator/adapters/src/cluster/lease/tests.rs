@@ -7,12 +7,14 @@ use std::{
 
 use belay_clock::Clock;
 use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth, Verb};
+use futures::FutureExt as _;
 use http::{Method, Request, Response};
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tower::{BoxError, Layer as _, service_fn};
 
 use super::{Election, LeaseSettings, Role};
+use crate::cluster::fake::refusal;
 
 #[derive(Clone, Default)]
 struct LeaseServer(Arc<Mutex<Value>>);
@@ -26,12 +28,16 @@ impl LeaseServer {
         let mut lease = self.0.lock().unwrap();
         let version = lease["metadata"]["resourceVersion"].clone();
         let status = match head.method {
-            Method::GET if lease.is_null() => 404,
+            Method::GET if lease.is_null() => {
+                let details = json!({ "kind": "leases", "name": "op" });
+                let missing = refusal(404, "NotFound", "", details).to_string();
+                return Ok(Response::builder().status(404).body(missing.into_bytes().into())?);
+            }
             Method::GET => 200,
             _ if sent["metadata"]["resourceVersion"] != version => 409,
             _ => {
-                sent["metadata"]["resourceVersion"] =
-                    json!(format!("{}0", version.as_str().unwrap_or("1")));
+                let last: u64 = version.as_str().unwrap_or("0").parse()?;
+                sent["metadata"]["resourceVersion"] = json!((last + 1).to_string());
                 *lease = sent;
                 200
             }
@@ -147,4 +153,23 @@ async fn a_deleted_lease_a_restart_and_a_shutdown_leave_no_gap() {
 
     first.election.release().await.unwrap();
     assert_eq!(leaders([&second], 3).await, [true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_that_goes_back_shows_a_restore_of_etcd() {
+    let server = LeaseServer::default();
+    let pod = server.join("first");
+    let mut restores = pod.election.leadership().restores();
+    let before_the_lease = Value::Null;
+    leaders([&pod], 10).await;
+    let early = server.0.lock().unwrap().clone();
+
+    for backup in [early, before_the_lease] {
+        assert_eq!(leaders([&pod], 30).await, [true]);
+        assert!(restores.next().now_or_never().is_none());
+
+        *server.0.lock().unwrap() = backup;
+        assert_eq!(leaders([&pod], 10).await, [true]);
+        assert!(restores.next().now_or_never().is_some());
+    }
 }

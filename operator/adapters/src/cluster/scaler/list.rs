@@ -41,10 +41,11 @@ impl ScalerReader {
         let mut claimed = Vec::new();
         loop {
             let request = scaled_objects.list(&params);
-            let page: Option<ObjectList<ScaledObject>> =
-                self.sender.send_opt("list ScaledObjects", request).await?;
-            // The request names no object, so 404 means that the CRD is not installed.
-            let Some(page) = page else { return Ok(Vec::new()) };
+            let page: ObjectList<ScaledObject> =
+                match self.sender.send("list ScaledObjects", request).await {
+                    Err(error) if error.is_unserved() => return Ok(Vec::new()),
+                    result => result?,
+                };
 
             claimed.extend(page.items.iter().filter_map(|object| self.keys.find_claim(object)));
             match page.metadata.continue_.filter(|token| !token.is_empty()) {

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{PauseKeys, ScaledObject};
 use crate::cluster::{
     RequestError,
-    send::{ApiSender, REQUEST_TIMEOUT, describe_operation, names_an_object, request_builder},
+    send::{ApiSender, REQUEST_TIMEOUT, describe_operation, request_builder},
 };
 
 /// The length to which names and policies are truncated. No valid one is longer.
@@ -52,10 +52,8 @@ impl ScalerReader {
         let operation = describe_operation::<ScaledObject>("read", namespace, name);
         let object: UntypedObject = match self.sender.send(&operation, request).await {
             Ok(object) => object,
-            Err(error) if error.is_not_found() => {
-                let has_crd = error.status().is_some_and(names_an_object);
-                return Ok(if has_crd { Scaler::Missing } else { Scaler::NoKeda });
-            }
+            Err(error) if error.is_not_found() => return Ok(Scaler::Missing),
+            Err(error) if error.is_unserved() => return Ok(Scaler::NoKeda),
             Err(error) => return Err(error),
         };
 

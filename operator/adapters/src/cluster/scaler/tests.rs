@@ -154,10 +154,6 @@ async fn read(answers: Vec<Scripted>) -> (Result<Scaler, RequestError>, Vec<Stri
     (scaler, server.lines())
 }
 
-fn not_found(name: &str) -> Scripted {
-    Scripted::refusal(404, "NotFound", "not found", json!({ "name": name }))
-}
-
 fn scaled_object() -> Value {
     json!({
         "metadata": metadata(&[SCALE_IN], &[entry(US, "Apply", &[SCALE_IN])]),
@@ -216,7 +212,11 @@ async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
 
 #[tokio::test]
 async fn a_missing_hpa_is_absent_and_a_failed_read_is_an_error() {
-    let (scaler, _) = read(vec![Scripted::ok(&scaled_object()), not_found("keda-hpa-web")]).await;
+    let (scaler, _) = read(vec![
+        Scripted::ok(&scaled_object()),
+        Scripted::not_found("horizontalpodautoscalers", "keda-hpa-web"),
+    ])
+    .await;
     assert_eq!(expect_facts(scaler.unwrap()).hpa, None);
 
     let forbidden = Scripted::refusal(403, "Forbidden", "no", json!({ "name": "keda-hpa-web" }));
@@ -228,12 +228,15 @@ async fn a_missing_hpa_is_absent_and_a_failed_read_is_an_error() {
 
 #[tokio::test]
 async fn a_missing_object_a_missing_crd_and_a_failed_read_are_told_apart() {
-    let (scaler, _) = read(vec![not_found("web-scaler")]).await;
+    let (scaler, _) = read(vec![Scripted::not_found("scaledobjects", "web-scaler")]).await;
     assert_eq!(scaler.unwrap(), Scaler::Missing);
 
     let page = Scripted::Response(404, Vec::new(), "404 page not found\n".to_owned());
     let (scaler, _) = read(vec![page]).await;
     assert_eq!(scaler.unwrap(), Scaler::NoKeda);
+
+    let page = Scripted::Response(404, Vec::new(), "<html>Not Found</html>".to_owned());
+    read(vec![page]).await.0.unwrap_err();
 
     let (scaler, _) = read(vec![Scripted::refusal(503, "", "later", json!({}))]).await;
     let error = scaler.unwrap_err();

@@ -179,7 +179,7 @@ async fn a_block_is_one_annotation_under_the_prefix() {
 
 #[rstest]
 #[case::gone_now(Scripted::ok(&json!({ "kind": "Status", "status": "Success" })))]
-#[case::gone_before(Scripted::refusal(404, "NotFound", "", json!({ "name": "r" })))]
+#[case::gone_before(Scripted::not_found("releases", "r"))]
 #[tokio::test]
 async fn a_delete_has_preconditions_and_accepts_a_missing_object(#[case] answer: Scripted) {
     let step = Step::DeleteRelease { name: "r".to_owned(), precondition: precondition() };
@@ -355,7 +355,7 @@ fn conflict_cause(message: &str) -> Value {
     json!({ "causes": [{ "field": "metadata.uid", "reason": "FieldValueInvalid" }] }),
     None
 )]
-#[case::gone(404, "NotFound", "", json!({ "name": "web" }), None)]
+#[case::gone(404, "NotFound", "", json!({ "kind": "deployments", "name": "web" }), None)]
 #[case::gone_and_no_right_to_create(
     403, "Forbidden", "User \"op\" cannot create resource \"deployments\"", json!({}), None
 )]

@@ -159,8 +159,8 @@ impl NotifiedTarget<'_> {
 
     /// Announces that a hold or a freeze has begun or ended.
     fn hold_event(&self, before: &TargetStatus, after: &TargetStatus) -> Option<Event> {
-        // Invalid annotations drop the condition, although the hold goes on.
-        if has_invalid_settings(before) || has_invalid_settings(after) {
+        // Such a stall drops the condition, although the hold goes on.
+        if is_stalled_before_planning(before) || is_stalled_before_planning(after) {
             return None;
         }
 
@@ -216,9 +216,11 @@ pub(super) fn running_tag(status: &TargetStatus) -> Option<&str> {
     status.current.as_ref()?.tag.as_deref()
 }
 
-fn has_invalid_settings(status: &TargetStatus) -> bool {
-    find(&status.conditions, "Stalled")
-        .is_some_and(|stalled| has_reason(stalled, StalledReason::InvalidConfig))
+fn is_stalled_before_planning(status: &TargetStatus) -> bool {
+    find(&status.conditions, "Stalled").is_some_and(|stalled| {
+        has_reason(stalled, StalledReason::InvalidConfig)
+            || has_reason(stalled, StalledReason::UnreadableObject)
+    })
 }
 
 /// The condition of a note that the write has added.

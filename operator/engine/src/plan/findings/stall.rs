@@ -8,6 +8,7 @@ use belay_api::target::{Note, StalledReason};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stall {
     // Nothing was planned.
+    UnreadableObject,
     InvalidConfig,
     ScaledObjectShared,
     LeftUnfinished,
@@ -87,6 +88,7 @@ impl Stall {
 
     pub(crate) fn reason(self) -> StalledReason {
         match self {
+            Self::UnreadableObject => StalledReason::UnreadableObject,
             Self::InvalidConfig => StalledReason::InvalidConfig,
             Self::ScaledObjectShared => StalledReason::DuplicateTarget,
             Self::UnsupportedStrategy => StalledReason::UnsupportedStrategy,

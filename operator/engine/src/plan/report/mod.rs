@@ -79,8 +79,9 @@ pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
     Plan { status: Some(Box::new(status)), ..findings.conclude().plan }
 }
 
-/// The plan for a workload with invalid annotations.
-pub(super) fn invalid_config(
+/// The plan for a workload that is stalled before any stage has run, as by invalid annotations.
+pub(super) fn stalled(
+    stall: Stall,
     problems: Message,
     workload: &WorkloadFacts,
     settings: &Settings,
@@ -88,7 +89,7 @@ pub(super) fn invalid_config(
     now: Timestamp,
 ) -> Plan {
     let mut findings = Findings::default();
-    findings.stall(Stall::InvalidConfig, problems);
+    findings.stall(stall, problems);
     let conclusions = findings.conclude();
 
     let mut conditions = conditions::build(&conclusions, TargetHealth::unknown(), stored, now);

@@ -96,6 +96,10 @@ table! {
         /// An annotation is invalid or unknown, or the workload's configuration is invalid.
         InvalidConfig = "InvalidConfig", Policy
             => [Advice("correct the workload's annotations, in its chart too")],
+        /// Belay cannot read one of the objects of the target or its group, such as a Release. It
+        /// does nothing for the target meanwhile, not even a rollback.
+        UnreadableObject = "UnreadableObject", Policy
+            => [Advice("correct the object that the message names")],
         /// An older workload uses the same target name or ScaledObject.
         DuplicateTarget = "DuplicateTarget", Policy
             => [Advice("give this workload another `target` or `scaledobject` annotation")],
