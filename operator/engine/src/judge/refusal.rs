@@ -1,4 +1,4 @@
-//! Finds out from Events that the API server refuses a pod. Only a Deployment has that in its status.
+//! Finds out from Events that the API server refuses a pod. Only a Deployment's status says so.
 
 use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;

@@ -33,7 +33,7 @@ impl Shortage<'_> {
             return is_starting.then(|| time::after(start, self.deadline));
         }
 
-        // All are Ready, so the newest waits for `minReadySeconds` or for the workload's controller.
+        // All are Ready, so the newest waits for `minReadySeconds` or the workload's controller.
         let wanted = self.facts.desired_replicas.try_into().unwrap_or_default();
         let all_exist = new_pods.clone().count() >= wanted;
         let newest = new_pods.max_by_key(|pod| pod.created)?;

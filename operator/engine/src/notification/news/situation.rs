@@ -67,8 +67,8 @@ impl NotifiedTarget<'_> {
         situation
     }
 
-    /// A chat hears of a rollback once the members that are behind have followed it, so those do not
-    /// count.
+    /// A chat hears of a rollback once the members that are behind have followed it, so those do
+    /// not count.
     fn member_elsewhere(&self, situation: &Situation) -> Option<(String, String)> {
         let serving = situation.serving.as_deref()?;
         self.group.members().iter().find_map(|peer| {
