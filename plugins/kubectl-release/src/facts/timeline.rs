@@ -19,7 +19,10 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde::Serialize;
 
-use super::history::{HistoryEntry, find_activating_rollback, given_reason, version_of};
+use super::{
+    age,
+    history::{HistoryEntry, find_activating_rollback, given_reason},
+};
 use crate::print::Paint;
 
 /// One row. Scripts read these fields.
@@ -98,6 +101,15 @@ impl TimelineRow {
         matches!(self.event, HELD | FROZEN)
     }
 
+    /// Says for how long a hold lasted, if it has ended.
+    pub fn describe_end(&self) -> Option<String> {
+        Some(format!("ended after {}", age::format_between(self.time, self.until?)))
+    }
+
+    fn sort_key(&self) -> (Timestamp, bool, &str, Option<&str>) {
+        (self.time, self.is_hold(), &self.namespace, self.target.as_deref())
+    }
+
     fn is_freeze(&self) -> bool {
         self.target.is_none()
     }
@@ -121,13 +133,6 @@ impl TimelineRow {
             _ => Paint::Warn,
         }
     }
-}
-
-/// The objects that record what has happened to one target.
-#[derive(Default)]
-struct TargetRecords<'a> {
-    releases: Vec<&'a Release>,
-    rollbacks: Vec<&'a Rollback>,
 }
 
 /// Collects the rows of holds and freezes, with one row for each freeze.
@@ -162,46 +167,75 @@ impl HoldRows {
     }
 }
 
-/// Lists the changes that these objects record together with the `current_holds`, newest first.
-/// `prefix_of` takes the namespace and name of a target.
-pub fn timeline<'a>(
-    releases: impl IntoIterator<Item = &'a Release>,
-    rollbacks: impl IntoIterator<Item = &'a Rollback>,
-    current_holds: Vec<TimelineRow>,
-    prefix_of: impl Fn(&str, &str) -> AnnotationPrefix,
-) -> Vec<TimelineRow> {
-    let mut targets = BTreeMap::<_, TargetRecords<'_>>::new();
-    for release in releases {
-        let key = (release.namespace().unwrap_or_default(), &release.spec.config.target_name);
-        targets.entry(key).or_default().releases.push(release);
-    }
-    for rollback in rollbacks {
-        let key = (rollback.namespace().unwrap_or_default(), &rollback.spec.to_release_ref.target);
-        targets.entry(key).or_default().rollbacks.push(rollback);
-    }
+/// Collects the changes of many targets. It takes the Releases one at a time and keeps only their
+/// rows, because a cluster may have tens of thousands.
+pub struct Timeline<'a> {
+    /// The Rollbacks of each target, by its namespace and name.
+    targets: BTreeMap<(String, String), TargetRollbacks<'a>>,
+    rows: Vec<TimelineRow>,
+    holds: HoldRows,
+}
 
-    let mut holds = HoldRows::default();
-    for hold in current_holds {
-        holds.add(hold);
-    }
+#[derive(Default)]
+struct TargetRollbacks<'a> {
+    rollbacks: Vec<&'a Rollback>,
+    /// The version of each Release that they name.
+    versions: BTreeMap<String, String>,
+}
 
-    let mut rows = Vec::new();
-    for ((namespace, target), TargetRecords { releases, rollbacks }) in &targets {
-        let prefix = prefix_of(namespace, target);
-        for release in releases {
-            for activation in activations(release) {
-                rows.extend(activation_rows(release, activation, rollbacks, &prefix));
-            }
-            holds.add_ended(release, &prefix);
+impl<'a> Timeline<'a> {
+    pub fn new(
+        rollbacks: impl IntoIterator<Item = &'a Rollback>,
+        current_holds: Vec<TimelineRow>,
+    ) -> Self {
+        let mut targets = BTreeMap::<_, TargetRollbacks<'_>>::new();
+        for rollback in rollbacks {
+            let namespace = rollback.namespace().unwrap_or_default();
+            let key = (namespace, rollback.spec.to_release_ref.target.clone());
+            targets.entry(key).or_default().rollbacks.push(rollback);
         }
-        rows.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, releases)));
-    }
-    rows.extend(holds.rows);
 
-    // Times have whole seconds. The stable sort keeps failure, rollback and hold in that order.
-    rows.sort_by_key(|row| row.time);
-    rows.reverse();
-    rows
+        let mut holds = HoldRows::default();
+        for hold in current_holds {
+            holds.add(hold);
+        }
+        Self { targets, rows: Vec::new(), holds }
+    }
+
+    pub fn add_release(&mut self, release: &Release, prefix: &AnnotationPrefix) {
+        let key =
+            (release.namespace().unwrap_or_default(), release.spec.config.target_name.clone());
+        let mut no_rollbacks = TargetRollbacks::default();
+        let target = self.targets.get_mut(&key).unwrap_or(&mut no_rollbacks);
+
+        let name = history::name(release);
+        let is_named = target.rollbacks.iter().any(|rollback| {
+            [history::from_release_name(rollback), history::to_release_name(rollback)]
+                .contains(&Some(name))
+        });
+        if is_named {
+            target.versions.insert(name.to_owned(), history::tag(release).to_owned());
+        }
+
+        for activation in activations(release) {
+            self.rows.extend(activation_rows(release, activation, &target.rollbacks, prefix));
+        }
+        self.holds.add_ended(release, prefix);
+    }
+
+    /// Returns the rows, newest first.
+    pub fn into_rows(self) -> Vec<TimelineRow> {
+        let mut rows = self.rows;
+        for TargetRollbacks { rollbacks, versions } in self.targets.values() {
+            rows.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, versions)));
+        }
+        rows.extend(self.holds.rows);
+
+        // Times have whole seconds. The stable sort keeps failure, rollback and hold in that order.
+        rows.sort_by(|left, right| left.sort_key().cmp(&right.sort_key()));
+        rows.reverse();
+        rows
+    }
 }
 
 /// Returns a row for the start of an activation, and another if it failed. The first is left out
@@ -258,7 +292,9 @@ fn failure_row(release: &Release, activation: &Activation, start: TimelineRow) -
     TimelineRow { time, event: FAILED, by: None, note, ..start }
 }
 
-fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRow> {
+fn rollback_row(rollback: &Rollback, versions: &BTreeMap<String, String>) -> Option<TimelineRow> {
+    // The name stands in for the version of a Release that is gone.
+    let version_of = |name: &str| versions.get(name).map_or(name, String::as_str).to_owned();
     let status = rollback.status.clone().unwrap_or_default();
     let start = status.start_time.as_ref().or(rollback.metadata.creation_timestamp.as_ref())?;
 
@@ -273,8 +309,7 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRo
     };
 
     let notes = [
-        history::from_release_name(rollback)
-            .map(|name| format!("from {}", version_of(releases, name))),
+        history::from_release_name(rollback).map(|name| format!("from {}", version_of(name))),
         given_reason(rollback).map(str::to_owned),
         failure.map(|failure| failure.reason.clone()),
     ];
@@ -286,8 +321,7 @@ fn rollback_row(rollback: &Rollback, releases: &[&Release]) -> Option<TimelineRo
         namespace: rollback.namespace().unwrap_or_default(),
         target: Some(rollback.spec.to_release_ref.target.clone()),
         event,
-        version: history::to_release_name(rollback)
-            .map(|name| version_of(releases, name).to_owned()),
+        version: history::to_release_name(rollback).map(version_of),
         by: Some(rollback.spec.initiated_by.principal.clone()),
         note: if notes.is_empty() { None } else { Some(notes.join("; ")) },
         url: status.deployment_url.clone(),

@@ -176,11 +176,44 @@ impl Table {
         widths.min()
     }
 
-    pub fn print(&self, out: &mut Console) -> io::Result<()> {
-        // A terminal would break a row that is too long in the middle of a word.
-        let lines = self.lines(out.style);
-        out.print_lines(lines.into_iter().map(|line| line.with_hanging_indent(2 * GAP)))
+    /// Prints a long table without keeping it in memory. It goes through `rows` twice: first to
+    /// measure the columns, and then to print.
+    pub fn print_rows<R: IntoIterator<Item = Line>>(
+        mut self,
+        rows: impl Iterator<Item = R> + Clone,
+        out: &mut Console,
+    ) -> io::Result<()> {
+        let style = out.style;
+        let mut widest = vec![(0, Line::new()); self.columns.len()];
+        for row in rows.clone() {
+            self.push_row(row);
+            for (widest, cell) in widest.iter_mut().zip(self.rows.pop().unwrap_or_default()) {
+                let width = width(&cell.plain_text(style));
+                if width > widest.0 {
+                    *widest = (width, cell);
+                }
+            }
+        }
+        self.rows = vec![widest.into_iter().map(|(_, cell)| cell).collect()];
+        let widths = self.widths(style);
+
+        for row in rows {
+            self.rows.clear();
+            self.push_row(row);
+            print_lines(self.lines_with_widths(style, &widths), out)?;
+            self.has_headers = false;
+        }
+        Ok(())
     }
+
+    pub fn print(&self, out: &mut Console) -> io::Result<()> {
+        print_lines(self.lines(out.style), out)
+    }
+}
+
+fn print_lines(lines: Vec<Line>, out: &mut Console) -> io::Result<()> {
+    // A terminal would break a row that is too long in the middle of a word.
+    out.print_lines(lines.into_iter().map(|line| line.with_hanging_indent(2 * GAP)))
 }
 
 fn total_width(widths: &[usize]) -> usize {

@@ -132,7 +132,7 @@ impl Cluster {
     ) -> Result<Vec<T>, Error> {
         // The API server's cache has no pages.
         if params.resource_version.is_none() {
-            params.limit = Some(PAGE_SIZE);
+            params.limit.get_or_insert(PAGE_SIZE);
         }
 
         let mut converted = Vec::new();

@@ -20,7 +20,7 @@ use crate::{
     facts::{
         live::LiveWorkload,
         snapshot::{Fleet, Snapshot, prefix_of},
-        timeline::{TimelineRow, timeline},
+        timeline::{Timeline, TimelineRow},
     },
     read::api::api_resource,
 };
@@ -39,7 +39,11 @@ pub(crate) fn timeline_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec
     let status = snapshot.status();
     let hold =
         status.and_then(|status| own_hold_row(namespace, name, status, live.as_ref(), prefix));
-    timeline(releases.values(), rollbacks.values(), Vec::from_iter(hold), |_, _| prefix.clone())
+    let mut timeline = Timeline::new(rollbacks.values(), Vec::from_iter(hold));
+    for release in releases.values() {
+        timeline.add_release(release, prefix);
+    }
+    timeline.into_rows()
 }
 
 /// Returns the row for a target's own hold, if it has one.
@@ -61,7 +65,7 @@ fn own_hold_row(
     Some(TimelineRow::from_hold(namespace.to_owned(), Some(name.to_owned()), record, since))
 }
 
-fn held_since(status: &TargetStatus) -> Option<Timestamp> {
+pub(super) fn held_since(status: &TargetStatus) -> Option<Timestamp> {
     find(&status.conditions, "Held").map(|held| held.last_transition_time.0)
 }
 

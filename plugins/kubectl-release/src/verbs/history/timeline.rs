@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{NamedValue as _, Release, Rollback, annotations::AnnotationKey};
-use futures::join;
+use belay_api::{AnnotationPrefix, NamedValue as _, Release, Rollback, annotations::AnnotationKey};
 use kube::{
     Resource, ResourceExt as _,
     api::{DynamicObject, ListParams},
@@ -11,14 +10,16 @@ use kube::{
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::{args::HistoryArgs, holds::CurrentHolds};
+use super::{
+    args::HistoryArgs,
+    holds::{CurrentHolds, held_since},
+};
 use crate::{
     Cluster, Error, Exit, Session,
     facts::{
-        age,
         history::describe_initiator,
-        snapshot::{Object, prefix_of},
-        timeline::{TimelineRow, timeline},
+        snapshot::{NamespacedName, Object, prefix_of},
+        timeline::{Timeline, TimelineRow},
     },
     print::{
         Line, Table,
@@ -32,34 +33,15 @@ use crate::{
 const COLUMNS: &[&str] = &["NAMESPACE", "WHEN", "NAME", "EVENT", "VERSION", "BY", "NOTE"];
 const WIDE_COLUMNS: &[&str] = &["OBJECT", "URL"];
 
+/// A page of Releases is most of what this command has in memory, so its pages are small.
+const PAGE_SIZE: u32 = 200;
+
 pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
     let prefix_flag = session.global.annotation_prefix.clone();
-    let selector = None;
-    let (fleet, releases, rollbacks) = join!(
-        cluster.read_fleet(scope, selector, Depth::Workload, prefix_flag.as_ref()),
-        list_and_parse::<Release>(&cluster, scope),
-        list_and_parse::<Rollback>(&cluster, scope),
-    );
-
-    let fleet = fleet?;
-    let releases = releases?;
-    let rollbacks = rollbacks?;
-    let holds = CurrentHolds::read(&cluster, &fleet, prefix_flag.as_ref()).await;
-
-    // Each target's operator may use another annotation prefix.
-    let mut prefixes = BTreeMap::new();
-    for listed in &fleet.targets {
-        let target = &listed.target.value;
-        let key = (target.namespace().unwrap_or_default(), target.name_any());
-        prefixes.insert(key, prefix_of(target, prefix_flag.as_ref()));
-    }
-    let mut changes =
-        timeline(&releases.items, &rollbacks.items, holds.rows, |namespace, target| {
-            let recorded = prefixes.get(&(namespace.to_owned(), target.to_owned()));
-            recorded.or(prefix_flag.as_ref()).cloned().unwrap_or_default()
-        });
+    let Changes { rows: mut changes, read_failures, unparsed } =
+        read_changes(&cluster, scope, prefix_flag.as_ref()).await?;
 
     // With `-A`, a name selects the targets of that name in all namespaces.
     if args.name.is_some() {
@@ -78,42 +60,84 @@ pub(super) async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result
         print_table(args, &changes, session)?;
     }
 
-    for why in holds.read_failures {
+    for why in read_failures {
         session.out.print_note(format!("note: {why}"))?;
     }
-    let unparsed = releases.unparsed.iter().chain(&rollbacks.unparsed);
-    note_unparsed(fleet.parse_errors.values().chain(unparsed), session)?;
+    note_unparsed(unparsed, session)?;
     if changes.len() < count {
         session.out.print_note(format!("note: {} of {count} changes (--limit)", changes.len()))?;
     }
     Ok(Exit::Done)
 }
 
-/// All objects of one kind.
-struct Listed<K> {
-    items: Vec<K>,
+struct Changes {
+    rows: Vec<TimelineRow>,
+    /// What could not be read, and why.
+    read_failures: Vec<String>,
     /// An error for each object that this version cannot parse.
     unparsed: Vec<String>,
 }
 
-async fn list_and_parse<K: Resource<DynamicType = ()> + DeserializeOwned>(
+async fn read_changes(
+    cluster: &Cluster,
+    scope: Option<&str>,
+    prefix_flag: Option<&AnnotationPrefix>,
+) -> Result<Changes, Error> {
+    let selector = None;
+    let mut fleet = cluster.read_fleet(scope, selector, Depth::Target, prefix_flag).await?;
+    let mut unparsed: Vec<_> = fleet.parse_errors.values().cloned().collect();
+
+    // Each target's operator may use another annotation prefix.
+    let mut prefixes = BTreeMap::new();
+    for listed in &fleet.targets {
+        let target = &listed.target.value;
+        prefixes.insert(NamespacedName::from_object(target), prefix_of(target, prefix_flag));
+    }
+    let other_prefix = prefix_flag.cloned().unwrap_or_default();
+
+    // Workloads are large, and only say who has set a hold.
+    fleet.targets.retain(|listed| listed.status().and_then(held_since).is_some());
+    cluster.read_workloads(scope, &mut fleet.targets, prefix_flag).await;
+    let holds = CurrentHolds::read(cluster, &fleet, prefix_flag).await;
+    drop(fleet);
+
+    let mut rollbacks = Vec::new();
+    for_each(cluster, scope, &mut unparsed, |rollback: Rollback| rollbacks.push(rollback)).await?;
+    let mut timeline = Timeline::new(&rollbacks, holds.rows);
+    for_each(cluster, scope, &mut unparsed, |release: Release| {
+        let namespace = release.namespace().unwrap_or_default();
+        let target = NamespacedName { namespace, name: release.spec.config.target_name.clone() };
+        timeline.add_release(&release, prefixes.get(&target).unwrap_or(&other_prefix));
+    })
+    .await?;
+    Ok(Changes { rows: timeline.into_rows(), read_failures: holds.read_failures, unparsed })
+}
+
+/// Hands over each object of a kind as its page arrives.
+async fn for_each<K: Resource<DynamicType = ()> + DeserializeOwned>(
     cluster: &Cluster,
     namespace: Option<&str>,
-) -> Result<Listed<K>, Error> {
-    let mut unparsed = Vec::new();
+    unparsed: &mut Vec<String>,
+    mut take: impl FnMut(K),
+) -> Result<(), Error> {
     let parse = |mut object: DynamicObject| {
-        // No row needs these, and they are most of a Release.
+        // No row needs these, and they are most of an object.
         let saved_status = AnnotationKey::SavedStatus.as_str();
         object.metadata.managed_fields = None;
         object.annotations_mut().retain(|key, _| !key.ends_with(saved_status));
 
         let name = object.name_any();
-        let parsed = Object::<K>::parse(object).map(|object| object.value);
-        parsed.map_err(|error| unparsed.push(format!("{} {name}: {}", K::kind(&()), error.message)))
+        match Object::<K>::parse(object) {
+            Ok(parsed) => {
+                take(parsed.value);
+                None
+            }
+            Err(error) => Some(format!("{} {name}: {}", K::kind(&()), error.message)),
+        }
     };
-    let kind = api_resource::<K>();
-    let items = cluster.list_as(&kind, namespace, ListParams::default(), parse).await?;
-    Ok(Listed { items, unparsed })
+    let params = ListParams::default().limit(PAGE_SIZE);
+    unparsed.extend(cluster.list_as(&api_resource::<K>(), namespace, params, parse).await?);
+    Ok(())
 }
 
 fn print_table(
@@ -131,13 +155,10 @@ fn print_table(
         table.fit(columns, &[Shrink::MoveBelow("NOTE")]);
     }
 
-    for change in changes {
+    let rows = changes.iter().map(|change| {
         let version = change.version.as_deref().unwrap_or_default();
         let by = change.by.as_ref().map(|by| describe_initiator(by, version));
-        let ended = change
-            .until
-            .map(|end| format!("ended after {}", age::format_between(change.time, end)));
-        let notes: Vec<_> = change.note.iter().cloned().chain(ended).collect();
+        let notes: Vec<_> = change.note.iter().cloned().chain(change.describe_end()).collect();
 
         let cells = [
             change.namespace.clone().into(),
@@ -150,7 +171,7 @@ fn print_table(
             change.object.clone().into(),
             change.url.as_deref().unwrap_or_default().into(),
         ];
-        table.push_row(cells.into_iter().skip(hidden_columns));
-    }
-    Ok(table.print(session.out)?)
+        cells.into_iter().skip(hidden_columns)
+    });
+    Ok(table.print_rows(rows, session.out)?)
 }

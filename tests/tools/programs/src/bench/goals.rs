@@ -288,7 +288,7 @@ pub const FIGURES: [Figure; 65] = [
     },
     Figure {
         name: "plugin/verbs-history-memory-100",
-        at_most: 250.0,
+        at_most: 64.0,
         measure: Measure::Mebibytes(|| verbs::memory(Verb::History, 100)),
     },
     Figure {
@@ -323,7 +323,7 @@ pub const FIGURES: [Figure; 65] = [
     },
     Figure {
         name: "plugin/verbs-history-memory-1000",
-        at_most: 250.0,
+        at_most: 64.0,
         measure: Measure::Mebibytes(|| verbs::memory(Verb::History, 1000)),
     },
     Figure {
