@@ -1,4 +1,4 @@
-//! Predicts what the operator will do with a user's Rollback, approval or request to deploy.
+//! Predicts what the operator will do with a user's Rollback, approval, `resume` or `deploy`.
 //!
 //! The plugin shows these predictions before it writes anything. They use the operator's own rules,
 //! so the two cannot disagree.
@@ -20,6 +20,7 @@ use crate::{
     observed::Observed,
     selection::Candidate,
     settings::Settings,
+    version::VersionId,
 };
 
 /// Where a Rollback would go now. The operator decides again when the Rollback starts.
@@ -112,6 +113,37 @@ pub fn foresee_update(
     // Only the state of the rollout is needed. What the stage would write or report is dropped.
     let rollout = state_of_rollout(&target);
     decide::gate_after_selection(&target, &rollout, &candidate)
+}
+
+/// The version that is next.
+#[derive(Debug)]
+pub struct UpdateForecast {
+    pub version: VersionId,
+    /// `None` if the update would start at once.
+    pub gate: Option<ClosedGate>,
+}
+
+/// Predicts which of the source's versions would start, or else why the best one would wait. `None`
+/// if none is an update, and also if no prediction is possible.
+pub fn foresee_next_update(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+) -> Option<UpdateForecast> {
+    let target = Target::new(observed, settings, now).ok()?;
+    let mut findings = Findings::default();
+    decide::preview(&target, &mut findings);
+    let selection = findings.conclude().selection;
+
+    if let Some(chosen) = selection.chosen() {
+        let gate = decide::gate_after_selection(&target, &state_of_rollout(&target), chosen);
+        return Some(UpdateForecast { version: chosen.tag.clone(), gate });
+    }
+    let mut candidates = selection.candidates.iter();
+    let best =
+        candidates.find(|candidate| selection.updates.iter().any(|tag| candidate.tag == **tag))?;
+    let gate = ClosedGate::new(best.gate?, best.message.as_str());
+    Some(UpdateForecast { version: best.tag.clone(), gate: Some(gate) })
 }
 
 /// What a request of `deploy` would lead to.

@@ -54,8 +54,9 @@ pub use self::{
     deploy::Choice,
     findings::ClosedGate,
     foresee::{
-        DeployForecast, HelmForecast, RollbackForecast, foresee_block, foresee_deploy,
-        foresee_helm_deploy, foresee_rollback, foresee_update, why_request_is_closed,
+        DeployForecast, HelmForecast, RollbackForecast, UpdateForecast, foresee_block,
+        foresee_deploy, foresee_helm_deploy, foresee_next_update, foresee_rollback, foresee_update,
+        why_request_is_closed,
     },
     output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,

@@ -9,7 +9,7 @@ use kube::{ResourceExt as _, api::Patch};
 use serde_json::json;
 
 use super::{
-    change::patch_params,
+    change::{admit_lost_answer, patch_params},
     target::{Target, candidates},
 };
 use crate::{Error, cli::change::DryRun, facts::snapshot::Snapshot};
@@ -97,7 +97,7 @@ impl Target {
             attempts_left -= 1;
             match self.cluster.request(&attempt, api.patch(name, &params, &patch)).await {
                 Err(error) if error.has_reason("Conflict") && attempts_left > 0 => {}
-                written => return written,
+                written => return written.map_err(|error| admit_lost_answer(error, dry_run)),
             }
         }
     }

@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::{
     Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
+    error::ErrorClass,
     facts::snapshot::Outage,
     print::{Line, Paint, object},
 };
@@ -32,6 +33,33 @@ pub(super) fn patch_params(dry_run: DryRun) -> PatchParams {
 /// send it at all.
 pub(super) fn post_params(dry_run: DryRun) -> PostParams {
     PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), dry_run: dry_run == DryRun::Server }
+}
+
+/// Whether a write may have been made in spite of this error, because the API server or a proxy
+/// before it has failed instead of refusing it.
+pub(super) fn is_answer_lost(error: &Error) -> bool {
+    // The last reason is the client's own, for an answer that is not the API server's.
+    const FAILURES: [&str; 7] = [
+        "InternalError",
+        "ServerTimeout",
+        "ServiceUnavailable",
+        "500",
+        "502",
+        "503",
+        "Failed to parse error data",
+    ];
+
+    error.class == ErrorClass::Unreachable || FAILURES.iter().any(|reason| error.has_reason(reason))
+}
+
+/// Adds to the error of a write that its outcome is unknown, if it is.
+pub(super) fn admit_lost_answer(error: Error, dry_run: DryRun) -> Error {
+    if dry_run != DryRun::None || !is_answer_lost(&error) {
+        return error;
+    }
+    error.with_cause(
+        "the outcome is unknown: the change may have been made, so check before you repeat it",
+    )
 }
 
 pub(super) fn warn_of_outages<'o>(

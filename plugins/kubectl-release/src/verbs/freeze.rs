@@ -7,6 +7,7 @@ use belay_api::{
     annotations::AnnotationKey,
     shell::{ClusterFlags, quote},
 };
+use belay_engine::hold::HoldRecord;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     ResourceExt as _,
@@ -89,8 +90,11 @@ pub(super) async fn run(
         )
         .await;
         match result {
-            Ok((object, outcome)) => {
-                print_result(&object, outcome, change, session)?;
+            Ok(Annotated { namespace, outcome, replaced }) => {
+                print_result(&namespace, outcome, change, session)?;
+                let note =
+                    replaced.map(|record| format!("note: this replaces the freeze {record}"));
+                session.out.print_notes(note)?;
                 any_succeeded = true;
             }
             Err(error) => exit = print_error(&error, session)?,
@@ -184,10 +188,16 @@ async fn list_frozen_namespaces(
     Ok(names)
 }
 
+struct Annotated {
+    namespace: DynamicObject,
+    /// The word for what has happened to it.
+    outcome: &'static str,
+    /// The record of the earlier freeze, if a new one has taken its place.
+    replaced: Option<HoldRecord>,
+}
+
 /// Sets or removes a namespace's hold. `hold_record` is the value of `held-by`, and `None` for a
 /// resume. An existing freeze keeps its record of who set it, unless there is a new reason.
-///
-/// Returns the namespace, and the word for what has happened to it.
 async fn annotate_namespace(
     cluster: &Cluster,
     name: &str,
@@ -195,7 +205,7 @@ async fn annotate_namespace(
     action: FreezeAction<'_>,
     hold_record: Option<&str>,
     dry_run: DryRun,
-) -> Result<(DynamicObject, &'static str), Error> {
+) -> Result<Annotated, Error> {
     let api = cluster.api(&api_resource::<Namespace>(), None);
     let attempt = format!("annotate namespace {name}");
     let before = cluster.request(&attempt, api.get(name)).await?;
@@ -209,10 +219,14 @@ async fn annotate_namespace(
     let needs_write = has_new_reason
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
     if !needs_write {
-        return Ok((before, "unchanged"));
+        return Ok(Annotated { namespace: before, outcome: "unchanged", replaced: None });
     }
+
+    let mut records =
+        prefixes.iter().filter_map(|prefix| HoldRecord::from_namespace(&before.metadata, prefix));
+    let replaced = records.next().filter(|_| value.is_some());
     if dry_run == DryRun::Client {
-        return Ok((before, outcome));
+        return Ok(Annotated { namespace: before, outcome, replaced });
     }
 
     let mut annotations = Map::new();
@@ -223,5 +237,5 @@ async fn annotate_namespace(
 
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
     let after = cluster.request(&attempt, api.patch(name, &patch_params(dry_run), &patch)).await?;
-    Ok((after, outcome))
+    Ok(Annotated { namespace: after, outcome, replaced })
 }

@@ -92,13 +92,15 @@ async fn hold_target(
         target.resolve_version(given)?
     };
 
-    // A new reason must be recorded even if the hold itself stays the same.
+    // A new reason must be recorded even if the hold itself stays the same, and the dashboard asks
+    // for one only below its plan.
     // A hold that `deploy` has set must become the user's, or the next `deploy` would end it.
     let is_from_deploy =
         target.live.hold_record(&target.prefix).is_some_and(|record| record.request.is_some());
     if target.annotation(AnnotationKey::Hold) == Some(&value)
         && !is_from_deploy
         && args.reason.is_none()
+        && session.review.is_none()
     {
         let state =
             if value == HOLD_WITHOUT_TAG { "held".to_owned() } else { format!("held at {value}") };
@@ -128,6 +130,9 @@ fn print_notes(
     running: &str,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
+    if let Some(hold) = target.describe_hold() {
+        session.out.print_note(format!("note: this replaces {hold}"))?;
+    }
     if let Some(others) = target.describe_other_members() {
         session.out.print_note(format!("note: this also stops updates of {others}"))?;
     }
@@ -156,6 +161,7 @@ fn plan_lines(target: &Target, running: &str) -> Vec<Line> {
         row("runs", running),
         row("stops", "every update, until somebody resumes the target"),
     ];
+    lines.extend(target.describe_hold().map(|hold| row("replaces", hold)));
     if let Some(others) = target.describe_other_members() {
         lines.push(row("also", format!("stops updates of {others}")));
     }

@@ -128,7 +128,7 @@ fn target_names(verb: &mut Verb) -> Vec<&mut String> {
         Verb::Reject(args) => vec![&mut args.name],
         Verb::Adopt(args) => vec![&mut args.name],
         Verb::Why(args) => vec![&mut args.name],
-        Verb::Leave(args) => args.name.iter_mut().collect(),
+        Verb::Leave(args) => args.names.iter_mut().collect(),
         Verb::Doctor(args) => args.name.iter_mut().collect(),
         // `owners` takes an object of any kind.
         Verb::Owners(_)

@@ -4,7 +4,11 @@
 //! target, usually the active one. In a group, every member records it.
 
 use belay_api::{NextStep, Release, annotations::AnnotationKey};
-use belay_engine::{approval::Rejected, history::is_same_tag};
+use belay_engine::{
+    approval::Rejected,
+    history::{is_same_tag, tag},
+    version::VersionId,
+};
 use clap::Args;
 use jiff::Timestamp;
 
@@ -40,10 +44,15 @@ pub struct RejectArgs {
 }
 
 pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts =
-        SnapshotParts { releases: true, member_snapshots: true, ..SnapshotParts::default() };
+    let parts = SnapshotParts {
+        releases: true,
+        member_snapshots: true,
+        lease: true,
+        ..SnapshotParts::default()
+    };
     let target = Target::read(&args.name, parts, session).await?;
     let version = &target.resolve_candidate(&args.tag)?.tag;
+    require_lasting_rejection(&target, version)?;
     let releases = releases_to_annotate(&target, version, session.out.now())?;
     if !preview_plan(plan_lines(&target, version), &args.change, session)? {
         return Ok(Exit::Done);
@@ -68,6 +77,24 @@ pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<
     let undo = target.version_command(NextStep::Allow, version);
     session.out.print_note(format!("hint: to undo it: {undo}"))?;
     Ok(Exit::Done)
+}
+
+/// A rejected digest covers its rebuilds only once the operator has stored its manifests in a
+/// Release. Without an operator, the registry may have dropped that digest by the time one runs.
+fn require_lasting_rejection(target: &Target, version: &str) -> Result<(), Error> {
+    let Some(outage) = target.snapshot.outage() else { return Ok(()) };
+    let is_stored = target.snapshot.releases.values().any(|release| tag(release) == version);
+    if is_stored || !VersionId::from(version).is_digest() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "reject {version}: without an operator, that would not cover a rebuild of this image"
+    );
+    Err(Error::other(message).with_cause(&outage.description).with_hint(format!(
+        "until an operator runs, stop all updates: {}",
+        target.command(NextStep::Hold)
+    )))
 }
 
 /// Chooses one Release for each member that has yet to record the rejection. It fails if a member

@@ -10,6 +10,7 @@ use belay_api::{
 use belay_engine::{annotations::annotation, block::Block, history::is_same_tag};
 use clap::Args;
 use futures::TryStreamExt as _;
+use jiff::Timestamp;
 use kube::{
     Api, ResourceExt,
     api::{DynamicObject, ObjectMeta},
@@ -21,13 +22,13 @@ use super::{
     change::{OPERATOR_TIMEOUT, handle_target_result, list_selected_targets, print_result},
     freeze::{self, FreezeAction},
     plan::{Prompt, confirm_plan, row},
-    target::{Target, is_no_update},
+    target::{Target, candidates},
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
     error::ErrorClass,
-    facts::{obstacle::describe_gate, summary::TargetSummary},
+    facts::{plan::Resumption, summary::TargetSummary},
     print::Line,
     read::{SnapshotParts, api::api_resource},
 };
@@ -43,6 +44,9 @@ pub struct ResumeArgs {
     /// the mode manual, this only lets the next job deploy it
     #[arg(long, value_name = "TAG", conflicts_with = "all")]
     pub allow: Option<String>,
+    /// With --allow, leave a hold in place
+    #[arg(long, requires = "allow")]
+    pub keep_hold: bool,
     /// End the freeze of the namespace. Targets that have a hold of their own stay on hold
     #[arg(long)]
     pub all: bool,
@@ -84,6 +88,7 @@ async fn resume_target(
 ) -> Result<Exit, Error> {
     let parts = SnapshotParts {
         releases: true,
+        rollbacks: true,
         member_snapshots: true,
         surroundings: true,
         lease: true,
@@ -106,7 +111,8 @@ async fn resume_target(
     }
 
     let blocking = read_blocking_members(&target, allow, session).await?;
-    let plan = plan_lines(&target, adoption.as_ref(), allow, &blocking);
+    let resumption = Resumption { ends_hold: !args.keep_hold, allow };
+    let plan = plan_lines(&target, adoption.as_ref(), resumption, &blocking, session.out.now());
     // Only taking the image over from a person needs a confirmation.
     let prompt = Prompt::unless(adoption.is_none() || args.yes, REFUSAL);
     if !confirm_plan(plan, prompt, &args.change, session)? {
@@ -115,7 +121,10 @@ async fn resume_target(
 
     let dry_run = args.change.dry_run;
     let adopt = adoption.as_ref().map(Adoption::to_annotation);
-    let mut changes = vec![(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)];
+    let mut changes = Vec::new();
+    if resumption.ends_hold {
+        changes.extend([(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)]);
+    }
     if let Some(tag) = allow {
         if rejected_in_group_by(&target, tag).is_some() {
             target.undo_rejection(tag, dry_run).await?;
@@ -132,7 +141,11 @@ async fn resume_target(
     }
     let object = target.annotate(&changes, dry_run).await?;
 
-    print_result(&object, "resumed", &args.change, session)?;
+    let outcome = match allow {
+        Some(tag) if args.keep_hold => format!("may take {tag}"),
+        _ => "resumed".to_owned(),
+    };
+    print_result(&object, &outcome, &args.change, session)?;
     let hint = if target.snapshot.is_frozen {
         end_freeze_hint(&target)
     } else {
@@ -209,11 +222,16 @@ fn report_unchanged(
 fn plan_lines(
     target: &Target,
     adoption: Option<&Adoption>,
-    allow: Option<&str>,
+    resumption: Resumption<'_>,
     blocking: &[Target],
+    now: Timestamp,
 ) -> Vec<Line> {
-    let mut lines = vec![target.heading("Resume"), Line::new()];
-    if target.annotation(AnnotationKey::Hold).is_some() {
+    let Resumption { ends_hold, allow } = resumption;
+    let heading = if ends_hold { "Resume" } else { "Allow a version of" };
+    let mut lines = vec![target.heading(heading), Line::new()];
+    if !ends_hold {
+        lines.extend(target.describe_hold().map(|hold| row("keeps", hold)));
+    } else if target.annotation(AnnotationKey::Hold).is_some() {
         lines.push(row("hold", "the hold ends"));
         let record = target.live.hold_record(&target.prefix);
         lines.extend(record.map(|record| row("was held", record.to_string())));
@@ -231,7 +249,7 @@ fn plan_lines(
             lines.push(row("group", format!("that also holds for {}", names.join(", "))));
         }
     }
-    lines.push(row("next", describe_next_update(target, allow)));
+    lines.push(row("next", describe_next_update(target, resumption, now)));
     lines.push(Line::new());
     lines
 }
@@ -252,7 +270,7 @@ fn end_freeze_hint(target: &Target) -> String {
 }
 
 /// Describes the update that follows the resume.
-fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
+fn describe_next_update(target: &Target, resumption: Resumption<'_>, now: Timestamp) -> String {
     if let Some(why) = target.why_read_only() {
         return why.to_owned();
     }
@@ -264,44 +282,23 @@ fn describe_next_update(target: &Target, allow: Option<&str>) -> String {
         return "nothing, until a CI job or `deploy` names a version".to_owned();
     }
 
+    // `--allow` lifts this gate only for some causes, such as an image that is far older than the
+    // running one.
+    let skipped = candidates(&target.snapshot).find(|candidate| {
+        candidate.known_gate() == Some(Gate::Pattern)
+            && resumption.allow.is_some_and(|allow| is_same_tag(allow, &candidate.tag))
+    });
+    if let Some(CandidateStatus { tag, .. }) = skipped {
+        return format!("{tag}, unless its tag has another form than those that Belay follows");
+    }
+    if let Some(next) = resumption.describe_next_update(&target.snapshot, &target.prefix, now) {
+        return next;
+    }
+
     let status = target.snapshot.status();
-    let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
-    if let Some(next) = candidates.iter().find(|candidate| is_unblocked_by_resume(candidate, allow))
-    {
-        // `--allow` lifts this gate only for some causes, such as an image that is far older than
-        // the running one.
-        if next.known_gate() == Some(Gate::Pattern) {
-            return format!(
-                "{}, unless its tag has another form than those that Belay follows",
-                next.tag
-            );
-        }
-        let may_wait = target.annotation(AnnotationKey::Approval).is_some()
-            || target.annotation(AnnotationKey::Window).is_some();
-        if may_wait {
-            return format!("{}, unless it must wait for an approval or a window", next.tag);
-        }
-        return format!("Belay deploys {}", next.tag);
-    }
-
-    if let Some(waiting) = candidates.iter().find(|candidate| !is_no_update(candidate)) {
-        return format!("{} waits: {}", waiting.tag, describe_gate(waiting).unwrap_or_default());
-    }
-
     match status.and_then(|status| status.current.as_ref()?.tag.as_deref()) {
         Some(running) => format!("nothing newer than {running} is known"),
         None => "no newer release is known".to_owned(),
-    }
-}
-
-/// Whether a candidate has no gate, or one that this `resume` lifts.
-fn is_unblocked_by_resume(candidate: &CandidateStatus, allow: Option<&str>) -> bool {
-    let Some(gate) = candidate.gate() else { return true };
-    let is_allowed = allow.is_some_and(|allow| is_same_tag(allow, &candidate.tag));
-    match gate.known() {
-        Some(Gate::Hold) => true,
-        Some(Gate::Blocked | Gate::FailedElsewhere | Gate::Pattern) => is_allowed,
-        _ => false,
     }
 }
 

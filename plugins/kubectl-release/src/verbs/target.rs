@@ -6,7 +6,7 @@ use kube::api::{DynamicObject, Patch};
 use serde_json::{Value, json};
 
 use super::{
-    change::{patch_params, warn_of_outages},
+    change::{admit_lost_answer, patch_params, warn_of_outages},
     identity,
     owners::{ServedKind, discover},
 };
@@ -166,6 +166,17 @@ impl Target {
             .await
     }
 
+    /// Describes the hold that [`Self::set_hold`] would replace: `the hold by alice: slow`.
+    pub(super) fn describe_hold(&self) -> Option<String> {
+        if !self.live.is_held(&self.prefix) {
+            return None;
+        }
+        Some(match self.live.hold_record(&self.prefix) {
+            Some(record) => format!("the hold {record}"),
+            None => "the hold that it has now".to_owned(),
+        })
+    }
+
     /// Sets `hold`, and records the user and the reason beside it.
     pub(super) async fn set_hold(
         &self,
@@ -198,7 +209,8 @@ impl Target {
         let api = self.cluster.api(&self.kind.resource, Some(&self.snapshot.namespace));
         let params = patch_params(dry_run);
         let attempt = format!("patch {}", self.live.resource);
-        self.cluster.request(&attempt, api.patch(&self.live.name, &params, patch)).await
+        let answer = self.cluster.request(&attempt, api.patch(&self.live.name, &params, patch));
+        answer.await.map_err(|error| admit_lost_answer(error, dry_run))
     }
 }
 

@@ -63,7 +63,7 @@ impl<'a> Members<'a> {
         why_request_is_closed(&observed, &settings, self.now, id)
     }
 
-    fn engine_input(self, member: &Snapshot) -> Result<(Observed, Settings), Refusal> {
+    pub(super) fn engine_input(self, member: &Snapshot) -> Result<(Observed, Settings), Refusal> {
         let unreadable =
             || Refusal::other(format!("the workload of {} cannot be read", member.name));
         let live = self.live(member).ok_or_else(unreadable)?;

@@ -12,6 +12,7 @@ mod describe;
 mod engine_input;
 mod preview;
 mod request;
+mod resume;
 mod route;
 mod running;
 
@@ -31,6 +32,7 @@ pub use self::{
     deploy_turn::{Turn, Wish},
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
+    resume::Resumption,
     running::{followed_containers, members_on_same_version, running_release, running_version},
 };
 use self::{

@@ -59,7 +59,8 @@ struct PendingUpdate<'a> {
 }
 
 pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = SnapshotParts { helm_records: true, ..SnapshotParts::for_plan() };
+    let parts =
+        SnapshotParts { helm_records: true, surroundings: true, ..SnapshotParts::for_plan() };
     let target = Target::read(&args.name, parts, session).await?;
     target.warn_of_outage(session)?;
 

@@ -110,8 +110,12 @@ fn waits_in_status(
         } else {
             "the hold has ended".to_owned()
         });
-    } else if hold.is_none() && status.hold.is_none() && true_condition("Held").is_some() {
-        // The condition is true although the target has no hold of its own, so this is a freeze.
+    }
+    // The operator sees a freeze some seconds late, and the user may not be allowed to see it. If
+    // the condition is true although the target has no hold of its own, there is one.
+    let reports_freeze =
+        hold.is_none() && status.hold.is_none() && true_condition("Held").is_some();
+    if target.snapshot.is_frozen || reports_freeze {
         waits.push("the hold of the namespace has ended".to_owned());
     }
 

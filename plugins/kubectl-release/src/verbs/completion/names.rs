@@ -109,11 +109,11 @@ fn kind_after_positional(words: &[String]) -> Option<NameKind> {
     // The user may have typed an alias, such as `undo` for `rollback`.
     let command = Cli::command();
     match (command.find_subcommand(verb)?.get_name(), arguments) {
-        // Each word after `rollback` is a target. For other verbs, only the first word is one.
-        ("rollback", _)
+        // Each word after these two is a target. For other verbs, only the first word is one.
+        ("rollback" | "leave", _)
         | (
-            "status" | "history" | "hold" | "resume" | "adopt" | "leave" | "approve" | "reject"
-            | "deploy" | "owners" | "why" | "doctor",
+            "status" | "history" | "hold" | "resume" | "adopt" | "approve" | "reject" | "deploy"
+            | "owners" | "why" | "doctor",
             [],
         ) => Some(NameKind::Target),
         ("hold", [target]) => Some(NameKind::Tag(target.clone())),

@@ -3,13 +3,19 @@
 use std::collections::BTreeSet;
 
 use belay_api::annotations::AnnotationKey;
-use belay_engine::plan::{Choice, DeployForecast};
+use belay_engine::{
+    history::tag,
+    plan::{Choice, DeployForecast},
+};
 
 use super::args::DeployArgs;
 use crate::{
     facts::plan::{Members, running_version},
     print::text::Line,
-    verbs::{plan::row, target::Target},
+    verbs::{
+        plan::row,
+        target::{Target, candidates},
+    },
 };
 
 /// `forecasts` has one entry for each member, and the target's own comes first.
@@ -38,6 +44,7 @@ pub(super) fn plan(
     lines.extend(distinct_rows("overrides", choices().flat_map(|choice| &choice.passes_over)));
     lines.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
     lines.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
+    lines.extend(target.describe_hold().filter(|_| args.hold).map(|hold| row("replaces", hold)));
     lines.extend(target.rows_about_jobs(version));
 
     let starts = match forecasts.iter().find_map(|forecast| forecast.wait) {
@@ -62,6 +69,16 @@ pub(super) fn plan(
     lines.extend(choice.above_range.as_ref().map(|warning| row("warning", warning)));
     lines.push(Line::new());
     lines
+}
+
+/// Says so if nothing shows that the version exists. Only the operator asks the registry.
+pub(super) fn warning_of_unseen_version(target: &Target, choice: &Choice) -> Option<Line> {
+    let version = &choice.candidate.tag;
+    let is_seen = candidates(&target.snapshot).any(|candidate| *version == candidate.tag)
+        || target.snapshot.releases.values().any(|release| *version == tag(release));
+    let warning =
+        format!("Belay has not seen {version}, and deploys nothing unless the registry has it");
+    (!is_seen).then(|| row("warning", warning))
 }
 
 fn distinct_rows<'t>(label: &str, texts: impl Iterator<Item = &'t String>) -> Vec<Line> {

@@ -113,7 +113,11 @@ async fn attempt(
     for forecast in &forecasts {
         forecast.choice.check_force(args.force).map_err(refused)?;
     }
-    let plan = lines::plan(target, members, &forecasts, args);
+    let mut plan = lines::plan(target, members, &forecasts, args);
+    // On the command line, the registry's answer follows at once, and CI names only new versions.
+    if session.review.is_some() {
+        plan.extend(lines::warning_of_unseen_version(target, choice));
+    }
     if plan != attempts.agreed_plan {
         if !confirm_plan(plan.clone(), Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
             return Ok(Some(Exit::Done));

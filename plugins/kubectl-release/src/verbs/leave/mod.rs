@@ -2,6 +2,8 @@
 
 mod patch;
 
+use std::collections::BTreeSet;
+
 use belay_api::{NextStep, annotations::AnnotationKey};
 use belay_engine::{
     advice::Suggestion, annotations::is_helm, history::has_ended, plan::command_to_end_pause,
@@ -35,9 +37,9 @@ const MAX_ATTEMPTS: usize = 5;
 
 #[derive(Debug, Clone, Args)]
 pub struct LeaveArgs {
-    /// Name of the target
-    #[arg(required_unless_present = "all", conflicts_with = "all")]
-    pub name: Option<String>,
+    /// Names of the targets
+    #[arg(value_name = "NAME", required_unless_present = "all", conflicts_with = "all")]
+    pub names: Vec<String>,
     /// Hand back all targets in the namespace
     #[arg(long)]
     pub all: bool,
@@ -58,7 +60,9 @@ pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<E
         return Ok(Exit::Done);
     }
 
-    let plans = targets.iter().flat_map(plan_lines);
+    let notes = notes_on_members_that_stay(&targets, &args.names);
+    let warnings = notes.iter().map(|(label, text)| row(label, text));
+    let plans = targets.iter().flat_map(plan_lines).chain(warnings);
     if !confirm_plan(plans, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
         return Ok(Exit::Done);
     }
@@ -73,16 +77,21 @@ pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<E
             Err(error) => exit = print_error(&error, session)?,
         }
     }
+    session.out.print_notes(notes.iter().map(|(label, text)| format!("{label}: {text}")))?;
     Ok(exit)
 }
 
 async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec<Target>, Error> {
     let cluster = session.cluster()?;
-    if let Some(name) = &args.name {
-        return Ok(vec![read_target(name, &cluster.namespace, session).await?]);
+    let mut targets = Vec::new();
+    if !args.all {
+        for name in BTreeSet::from_iter(&args.names) {
+            let parts = SnapshotParts { group: true, ..parts() };
+            targets.push(Target::read(name, parts, session).await?);
+        }
+        return Ok(targets);
     }
 
-    let mut targets = Vec::new();
     let selector = None;
     for listed in cluster.list_targets(cluster.scope(args.all_namespaces), selector).await? {
         let namespace = listed.namespace().unwrap_or_default();
@@ -96,8 +105,43 @@ async fn read_target(
     namespace: &str,
     session: &mut Session<'_>,
 ) -> Result<Target, Error> {
-    let parts = SnapshotParts { helm_records: true, rollbacks: true, ..SnapshotParts::default() };
-    Target::read_in(namespace, name, parts, session).await
+    Target::read_in(namespace, name, parts(), session).await
+}
+
+fn parts() -> SnapshotParts {
+    SnapshotParts { helm_records: true, rollbacks: true, ..SnapshotParts::default() }
+}
+
+/// Names the members of the targets' groups that Belay goes on following. Helm 4 cannot change
+/// their images, so its next upgrade would move only a part of the application. Each note has
+/// a label and a text.
+fn notes_on_members_that_stay(targets: &[Target], names: &[String]) -> Vec<(&'static str, String)> {
+    let mut notes = Vec::new();
+    let mut staying = BTreeSet::new();
+    for group in targets.iter().filter_map(|target| target.snapshot.group.as_ref()) {
+        if let Some(why) = group.members.unknown_reason() {
+            let why = why.describe();
+            notes.push((
+                "warning",
+                format!("other members of the group {} may stay: {why}", group.name),
+            ));
+        }
+        staying.extend(group.members.items().iter().map(|member| member.target.value.name_any()));
+    }
+    notes.dedup();
+
+    let staying: Vec<_> = staying.into_iter().filter(|member| !names.contains(member)).collect();
+    if let Some(Target { cluster, snapshot, .. }) = targets.first()
+        && !staying.is_empty()
+    {
+        let leave = format!("release leave {} -n {}", staying.join(" "), snapshot.namespace);
+        notes.push((
+            "warning",
+            format!("Belay still follows the rest of the group: {}", staying.join(", ")),
+        ));
+        notes.push(("hint", format!("to take them too: {}", cluster.flags.kubectl(leave))));
+    }
+    notes
 }
 
 /// Describes what `leave` will do.

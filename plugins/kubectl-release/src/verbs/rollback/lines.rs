@@ -44,6 +44,9 @@ pub(super) fn plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> 
     }
 
     lines.extend(plan.block.as_ref().map(|block| row("block", block)));
+    if will_hold && let Some(hold) = target.describe_hold() {
+        lines.push(row("hold", format!("This replaces {hold}")));
+    }
     lines.extend([row("afterwards", describe_afterwards(target, will_hold)), Line::new()]);
     lines
 }

@@ -10,7 +10,10 @@ use serde_json::Value;
 
 use self::{args::RollbackArgs, create::StartedRollback};
 use super::{
-    change::{dry_run_suffix, handle_target_result, print_outcome, print_result, warn_of_outages},
+    change::{
+        admit_lost_answer, dry_run_suffix, handle_target_result, is_answer_lost, print_outcome,
+        print_result, warn_of_outages,
+    },
     plan::{Prompt, confirm_plan, row},
     target::{Target, TargetRef},
     unchanged,
@@ -180,7 +183,20 @@ async fn carry_out(
     }
 
     let started = create::create(target.to_ref(), plan, args, session).await;
-    let started = started.map_err(|error| add_alternative(error, target, plan))?;
+    // The Rollback may exist all the same, and must then not go without its hold.
+    if args.hold && started.as_ref().is_err_and(is_answer_lost) {
+        let held = hold_at(target, &plan.to_tag, args, session).await;
+        if let Err(error) = held {
+            let hold = target.command(NextStep::Hold);
+            session.out.print_note(format!(
+                "warning: {}; to be sure of the hold: {hold}",
+                error.message
+            ))?;
+        }
+    }
+    let started = started.map_err(|error| {
+        add_alternative(admit_lost_answer(error, args.change.dry_run), target, plan)
+    })?;
     members_going_back
         .extend(members_on_same_version(&target.snapshot).map(|member| member.name.clone()));
     print_started(&started, args, session)?;
@@ -276,7 +292,8 @@ async fn roll_back_pipeline(
         return Ok(Exit::Done);
     }
 
-    let started = create::create(target, &plan, &args, session).await?;
+    let started = create::create(target, &plan, &args, session).await;
+    let started = started.map_err(|error| admit_lost_answer(error, args.change.dry_run))?;
     print_started(&started, &args, session)?;
     wait_or_print_hint(target, &started, NextStep::Status, &args, session).await
 }
@@ -337,6 +354,13 @@ async fn hold_at(
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
+    // The dashboard's plan comes before the choice to hold, so it has not shown this hold.
+    if session.review.is_some()
+        && let Some(hold) = target.describe_hold()
+    {
+        return print_outcome(format!("this keeps {hold}"), &args.change, session);
+    }
+
     target.set_hold(tag, args.reason.as_deref(), args.change.dry_run, session).await?;
     let line =
         format!("{} held at {tag}{}", target.live.resource, dry_run_suffix(args.change.dry_run));
