@@ -7,6 +7,7 @@ const SILENCE_MILLISECONDS = 10_000;
 const LABELS = {
   watching: "Live",
   polling: "Reading every 5 seconds",
+  waiting: "Waiting for the cluster",
   failing: "Not live",
   connecting: "Connecting",
   disconnected: "Not live",

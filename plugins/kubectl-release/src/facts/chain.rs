@@ -31,6 +31,7 @@ use super::{
     plan::followed_containers,
     serving::serving_instead,
     snapshot::Snapshot,
+    state::{Assessment, State},
 };
 use crate::print::Icon;
 
@@ -55,6 +56,7 @@ pub struct Link {
 pub struct Chain {
     /// A one-line summary of the target's state.
     pub title: String,
+    pub assessment: Assessment,
     pub links: Vec<Link>,
 }
 
@@ -67,10 +69,18 @@ impl Chain {
     ) -> Self {
         let status = snapshot.status().cloned().unwrap_or_default();
         let live = snapshot.live(prefix);
-        let inputs =
-            ChainInputs { snapshot, prefix, diagnosis, status: &status, live: live.as_ref(), now };
+        let assessment = snapshot.assess(prefix, now);
+        let inputs = ChainInputs {
+            snapshot,
+            prefix,
+            diagnosis,
+            assessment: &assessment,
+            status: &status,
+            live: live.as_ref(),
+            now,
+        };
         let links = UpdateStep::ALL.iter().map(|step| inputs.link(*step)).collect();
-        Self { title: inputs.title(), links }
+        Self { title: inputs.title(), assessment, links }
     }
 }
 
@@ -79,6 +89,7 @@ struct ChainInputs<'a> {
     snapshot: &'a Snapshot,
     prefix: &'a AnnotationPrefix,
     diagnosis: &'a Diagnosis,
+    assessment: &'a Assessment,
     status: &'a TargetStatus,
     /// The workload, or `None` if it could not be read.
     live: Option<&'a LiveWorkload>,
@@ -88,7 +99,14 @@ struct ChainInputs<'a> {
 impl ChainInputs<'_> {
     fn title(&self) -> String {
         let state = self.describe_state();
-        if self.diagnosis.has_no_ready_pod { format!("{state} {NO_POD_IS_READY}") } else { state }
+        if self.diagnosis.has_no_ready_pod {
+            return format!("{state} {NO_POD_IS_READY}");
+        }
+        match self.assessment.pods.filter(|pods| pods.are_missing()) {
+            Some(pods) if pods.available == 0 => format!("{state} No pod is available yet."),
+            Some(pods) => format!("{state} Only {pods}."),
+            None => state,
+        }
     }
 
     fn describe_state(&self) -> String {
@@ -110,7 +128,11 @@ impl ChainInputs<'_> {
         let instead = serving_instead(self.snapshot, self.prefix).filter(|_| state.is_unsettled());
         let verb =
             if has_never_started(active) || instead.is_some() { "is set to" } else { "runs" };
+        let assessed = self.assessment.state;
         let Some(cause) = &self.diagnosis.cause else {
+            if assessed != State::Ready {
+                return format!("{target} {verb} {running}, and {}.", assessed.predicate());
+            }
             if self.is_manual() {
                 return format!(
                     "{target} {verb} {running} until somebody deploys another version."
@@ -133,6 +155,9 @@ impl ChainInputs<'_> {
 
         let active_tag = active.map(tag);
         let title = match self.wanted_version() {
+            _ if cause.severity == Severity::Busy && assessed.icon() == Icon::Bad => {
+                format!("{target} {verb} {running}, and {}.", assessed.predicate())
+            }
             Some(wanted) if cause.severity == Severity::Busy => {
                 return format!("{target} {}.", self.describe_work(wanted, running));
             }
@@ -150,6 +175,9 @@ impl ChainInputs<'_> {
                     "a pod has a problem"
                 };
                 format!("{target} {verb} {running}, but {problem}.")
+            }
+            _ if state.is_ready() && assessed != State::Ready => {
+                format!("{target} {verb} {running}, and {}.", assessed.predicate())
             }
             _ => {
                 let duration = self.duration_suffix(state.since);
@@ -172,6 +200,9 @@ impl ChainInputs<'_> {
             Some(RollingBack | Restoring) => format!("is going back to {wanted}"),
             Some(FirstSight | Resuming | Baking) => {
                 format!("runs {running}, and Belay is checking that its pods stay up")
+            }
+            _ if self.diagnosis.state.is_foreign_rollout && is_same_tag(wanted, running) => {
+                format!("is set to {running}, and a rollout that Belay did not begin is under way")
             }
             _ => format!("is moving to {wanted}"),
         }
@@ -483,7 +514,7 @@ mod tests {
         let scene = Scene::stalled(StalledReason::FieldConflict, "words")
             .candidate("v0.6.0", Some(Gate::Range))
             .candidate("v0.5.1", None);
-        let Chain { title, links } = chain(&scene);
+        let Chain { title, links, .. } = chain(&scene);
 
         assert_eq!(title, "shop/cart has not moved to v0.5.1 for 17m; it runs 0.4.0.");
         let icons: Vec<_> = links.iter().map(|link| link.icon).collect();
@@ -528,7 +559,7 @@ mod tests {
         #[case] icon: Icon,
         #[case] is_up_to_date: bool,
     ) {
-        let Chain { title, links } =
+        let Chain { title, links, .. } =
             chain(&Scene::new(TargetReadyReason::Ready).note(note, "words"));
         assert!(links[0].text.contains("words") && links[0].icon == icon, "{links:?}");
         assert_eq!(title.contains("up to date"), is_up_to_date);
@@ -538,7 +569,7 @@ mod tests {
     #[case(Scene::new(TargetReadyReason::Unknown).saying("timeout"))]
     #[case(Scene::progressing(ProgressingReason::Baking))]
     fn target_with_an_unread_source_is_not_up_to_date(#[case] scene: Scene) {
-        let Chain { title, links } = chain(&scene.note(Note::SourceUnread, "timeout"));
+        let Chain { title, links, .. } = chain(&scene.note(Note::SourceUnread, "timeout"));
         assert!(links[0].text.ends_with("timeout") && links[0].icon == Icon::Warn, "{links:?}");
         assert!(!title.contains("up to date"), "{title}");
     }
@@ -548,7 +579,7 @@ mod tests {
         let message =
             "its pods are not available yet; the pod template has changed since 0.4.0 was healthy";
         let scene = Scene::new(TargetReadyReason::Progressing).saying(message);
-        let Chain { title, links } = chain(&scene.candidate("v0.4.0", Some(Gate::Lower)));
+        let Chain { title, links, .. } = chain(&scene.candidate("v0.4.0", Some(Gate::Lower)));
 
         assert_eq!(title, "shop/cart is set to 0.4.0, and waits for its pods.");
         assert_eq!(links[4].text, format!("Progressing: {message}"));

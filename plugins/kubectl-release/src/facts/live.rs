@@ -77,6 +77,8 @@ pub struct Replicas {
     /// Replicas with the current template.
     pub updated: i64,
     pub available: i64,
+    /// How many of the wanted replicas the strategy allows to be unavailable.
+    pub max_unavailable: i64,
     /// Whether the controller has observed the current generation. If not, the counts are stale.
     pub are_up_to_date: bool,
 }
@@ -131,6 +133,7 @@ impl LiveWorkload {
                 wanted: rollout.desired_replicas.into(),
                 updated: rollout.updated.into(),
                 available: rollout.available.into(),
+                max_unavailable: rollout.max_unavailable.into(),
                 are_up_to_date: rollout.is_observed(),
             },
             revision: object.annotations().get(REVISION_ANNOTATION).cloned(),
@@ -401,7 +404,10 @@ mod tests {
             (live.operator_manager.as_str(), live.revision.as_deref()),
             ("roller", Some("14"))
         );
-        assert_eq!(live.replicas, Replicas { wanted: 4, updated: 2, ..Replicas::default() });
+        assert_eq!(
+            live.replicas,
+            Replicas { wanted: 4, updated: 2, max_unavailable: 1, ..Replicas::default() }
+        );
         let followed = live.followed(&[], &AnnotationPrefix::default());
         let names: Vec<_> = followed.iter().map(|container| container.name.to_string()).collect();
         assert_eq!(names, ["init:setup", "app"]);

@@ -27,6 +27,7 @@ pub mod serving;
 pub mod setup;
 pub mod short_tag;
 pub mod snapshot;
+pub mod state;
 pub mod summary;
 pub mod timeline;
 pub mod values;

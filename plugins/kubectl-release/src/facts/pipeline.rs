@@ -17,11 +17,54 @@ use kube::ResourceExt as _;
 
 use super::{
     automation::{self, Row, release_marked_active},
-    history::describe_requester,
+    history::{HistoryEntry, describe_requester},
     plan::{RollbackPreview, RollbackPreviewError, RollbackRequest, choose_route},
-    snapshot::Snapshot,
+    snapshot::{NamespacedName, Snapshot},
+    state::{Assessment, State},
 };
-use crate::print::Icon;
+use crate::print::{Icon, Paint};
+
+/// What a list shows of a target that a pipeline deploys.
+#[derive(Debug, Clone)]
+pub struct ListedPipeline {
+    pub target: NamespacedName,
+    /// The active Release.
+    pub active: HistoryEntry,
+    /// The version whose deployment has begun, and has not ended.
+    pub deploying: Option<String>,
+    pub assessment: Assessment,
+}
+
+impl ListedPipeline {
+    /// Returns `None` if no Release is active.
+    pub fn from_snapshot(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Self> {
+        let release = release_marked_active(snapshot)?;
+        let active = HistoryEntry::without_rollbacks(release);
+        let settings = Settings { prefix: prefix.clone(), ..Settings::default() };
+        let facts = engine_input(snapshot);
+        let name = snapshot.name.parse().ok()?;
+        let unfinished = facts.unfinished_deployment(&name, &settings);
+        let deploying = unfinished.map(|(release, _)| tag(release).to_owned());
+
+        let note = active.note.clone();
+        let (state, line) = if release_row(Some(release)).icon == Icon::Bad {
+            (State::Failing, note.unwrap_or_else(|| format!("{} has failed", active.tag)))
+        } else if let Some(version) = &deploying {
+            (State::Progressing, format!("the pipeline has begun to deploy {version}"))
+        } else if active.paint() == Paint::Warn {
+            (
+                State::Progressing,
+                note.unwrap_or_else(|| format!("{} has no verdict yet", active.tag)),
+            )
+        } else {
+            (State::Ready, String::new())
+        };
+
+        let target =
+            NamespacedName { namespace: snapshot.namespace.clone(), name: snapshot.name.clone() };
+        Some(Self { target, active, deploying, assessment: Assessment { state, line, pods: None } })
+    }
+}
 
 /// Returns the rows that describe the target's state.
 pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {

@@ -10,9 +10,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::print::Icon;
-
-/// The state of a target.
+/// What a target's conditions say. Scripts rely on this, and people see the module `state`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TargetSummary {
     /// The reason of `Ready` as the operator wrote it, or `Unknown` if there is none.
@@ -93,21 +91,6 @@ impl TargetSummary {
         }
     }
 
-    pub fn icon(&self) -> Icon {
-        match self.reason {
-            Some(TargetReadyReason::Ready) => Icon::Good,
-            Some(TargetReadyReason::Progressing) => Icon::Busy,
-            Some(TargetReadyReason::Held) => Icon::Idle,
-            Some(
-                TargetReadyReason::Stalled
-                | TargetReadyReason::Failed
-                | TargetReadyReason::RolledBack,
-            ) => Icon::Bad,
-            None if self.is_in_observe_mode() => Icon::Idle,
-            Some(TargetReadyReason::Unknown) | None => Icon::Warn,
-        }
-    }
-
     /// Whether Belay only reports what it would deploy.
     pub fn is_in_observe_mode(&self) -> bool {
         self.reason_text == PassiveReason::Observed.as_str()
@@ -126,7 +109,9 @@ impl TargetSummary {
 
     /// Whether the target is Stalled, Failed or RolledBack, which gives exit code 3.
     pub fn is_bad(&self) -> bool {
-        self.icon() == Icon::Bad
+        use TargetReadyReason::{Failed, RolledBack, Stalled};
+
+        matches!(self.reason, Some(Stalled | Failed | RolledBack))
     }
 
     /// Whether nothing more will happen without a change from outside, so that a watch can end. A

@@ -2,15 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget};
-use belay_engine::{plan::pipeline_label, workload::WorkloadKind};
+use belay_api::{AnnotationPrefix, Release, ReleaseTarget, reasons::TargetReadyReason};
+use belay_engine::workload::WorkloadKind;
 use futures::{
     StreamExt as _,
     future::{join_all, try_join_all},
     stream,
 };
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{ResourceExt, api::DynamicObject};
+use kube::{
+    ResourceExt,
+    api::{DynamicObject, ListParams},
+};
 
 use super::{
     SnapshotParts,
@@ -20,11 +24,15 @@ use crate::{
     Cluster,
     error::Error,
     facts::{
+        diagnosis::describe_pod_cause,
         helm::{DeclaredImage, HelmRelease},
-        history::is_active,
+        history::rollback_cause,
         live::LiveWorkload,
         serving::serving_versions,
-        snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Object, UnknownReason, prefix_of},
+        snapshot::{
+            Fact, Fleet, ListedTarget, NamespacedName, Object, Snapshot, UnknownReason, prefix_of,
+        },
+        state::PodCount,
         summary::TargetSummary,
     },
 };
@@ -36,8 +44,9 @@ const MAX_SINGLE_GETS: usize = 8;
 /// How many Helm releases are read at once.
 const CONCURRENT_RELEASES: usize = 8;
 
-/// For how many targets a list reads the pods. A release of a whole fleet must not slow it down.
-const MAX_POD_READS: usize = 20;
+/// For how many targets a list reads pods or Releases. A release of a whole fleet must not slow it
+/// down.
+const MAX_DETAILED_TARGETS: usize = 20;
 
 /// How much of each target to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,14 +113,7 @@ impl Cluster {
         for object in objects {
             let name = NamespacedName::from_object(&object);
             match Object::<ReleaseTarget>::parse(object) {
-                Ok(target) => {
-                    fleet.targets.push(ListedTarget {
-                        target,
-                        live: Fact::default(),
-                        declared_image: None,
-                        serving: None,
-                    });
-                }
+                Ok(target) => fleet.targets.push(ListedTarget::new(target)),
                 Err(error) => {
                     let message = format!("releasetarget {name}: {}", error.message);
                     fleet.parse_errors.insert(name, message);
@@ -128,19 +130,64 @@ impl Cluster {
         Ok(fleet)
     }
 
-    /// Reads which versions serve, for the targets whose workload may name another one.
-    pub async fn read_serving(&self, fleet: &mut Fleet, prefix: Option<&AnnotationPrefix>) {
-        let parts = SnapshotParts { pods: true, ..SnapshotParts::default() };
-        let mut reads = Vec::new();
+    /// Reads the pods of the targets that lack some or are in a rollout, the worst ones first.
+    pub async fn read_pods_of_unsettled(
+        &self,
+        fleet: &mut Fleet,
+        prefix: Option<&AnnotationPrefix>,
+        now: Timestamp,
+    ) {
+        let mut unsettled = Vec::new();
         for listed in &mut fleet.targets {
-            let is_unsettled = TargetSummary::from_status(listed.status()).is_unsettled();
-            if is_unsettled && reads.len() < MAX_POD_READS {
-                reads.push(async move {
-                    let target = NamespacedName::from_object(&listed.target.value);
-                    let snapshot = self.read_snapshot(&target.namespace, &target.name, parts).await;
-                    listed.serving = serving_versions(&snapshot, &snapshot.prefix(prefix));
-                });
+            listed.details.serving = None;
+            listed.details.pod_cause = None;
+            let assessment = listed.assess(&fleet.operators, now);
+            if assessment.state.is_about_pods()
+                || assessment.pods.is_some_and(PodCount::are_missing)
+                || TargetSummary::from_status(listed.status()).is_unsettled()
+            {
+                unsettled.push((!assessment.has_too_few_pods(), assessment.state, listed));
             }
+        }
+        unsettled.sort_by_key(|(has_enough_pods, state, _)| (*has_enough_pods, *state));
+
+        let parts = SnapshotParts { pods: true, replica_sets: true, ..SnapshotParts::default() };
+        let mut reads = Vec::new();
+        for (_, _, listed) in unsettled.into_iter().take(MAX_DETAILED_TARGETS) {
+            reads.push(async move {
+                let target = NamespacedName::from_object(&listed.target.value);
+                let snapshot = self.read_snapshot(&target.namespace, &target.name, parts).await;
+                let prefix = snapshot.prefix(prefix);
+                listed.details.serving = serving_versions(&snapshot, &prefix);
+                listed.details.pod_cause = describe_pod_cause(&snapshot, &prefix, now);
+            });
+        }
+        join_all(reads).await;
+    }
+
+    /// Reads why targets were rolled back, which only their Releases say.
+    pub async fn read_rollback_causes(&self, fleet: &mut Fleet) {
+        let unexplained = fleet.targets.iter_mut().filter(|listed| {
+            let reason = TargetSummary::from_status(listed.status()).reason;
+            reason == Some(TargetReadyReason::RolledBack) && listed.details.rollback_cause.is_none()
+        });
+
+        let mut reads = Vec::new();
+        for listed in unexplained.take(MAX_DETAILED_TARGETS) {
+            reads.push(async move {
+                let target = NamespacedName::from_object(&listed.target.value);
+                // For one line, the API server's cache is recent enough.
+                let fields = format!("config.targetName={}", target.name);
+                let params = ListParams::default().fields(&fields).match_any();
+                let kind = api_resource::<Release>();
+                let parse = |object| Object::<Release>::parse(object).ok();
+                let releases = self.list_as(&kind, Some(&target.namespace), params, parse).await;
+                listed.details.rollback_cause = rollback_cause(&Snapshot {
+                    target: Fact::Known(Some(listed.target.clone())),
+                    releases: releases.into(),
+                    ..Snapshot::default()
+                });
+            });
         }
         join_all(reads).await;
     }
@@ -201,18 +248,6 @@ impl Cluster {
             labelled_uids.contains(&target.uid()) || has_workload_in(target, &matching_by_kind)
         });
         Ok(targets)
-    }
-
-    /// Lists the active Release of each target that a pipeline deploys.
-    pub async fn list_active_pipeline_releases(
-        &self,
-        namespace: Option<&str>,
-        prefix: &AnnotationPrefix,
-    ) -> Result<Vec<Release>, Error> {
-        let label = pipeline_label(prefix);
-        let if_active = |object: DynamicObject| object.try_parse().ok().filter(is_active);
-        let params = selecting(Some(&label), None);
-        self.list_as(&api_resource::<Release>(), namespace, params, if_active).await
     }
 
     /// Reads the workload of each target into its field `live`.

@@ -14,6 +14,7 @@ pub mod lease;
 mod operator;
 pub mod operator_access;
 mod parts;
+mod pipelines;
 mod records;
 pub mod registries;
 mod surroundings;

@@ -27,7 +27,7 @@ pub mod why;
 mod approval;
 mod automation;
 mod change;
-mod display;
+pub(crate) mod display;
 mod freeze;
 mod identity;
 mod plan;

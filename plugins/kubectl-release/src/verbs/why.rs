@@ -17,6 +17,7 @@ use crate::{
         last_lines::LastLines,
         pipeline,
         snapshot::Snapshot,
+        state::{FailingMember, State},
     },
     print::{
         Icon, Line, Paint,
@@ -45,6 +46,9 @@ pub struct WhyArgs {
 #[derive(Default)]
 struct WhyReport {
     title: String,
+    /// The colour of the target's state.
+    paint: Option<Paint>,
+    failing_member: Option<FailingMember>,
     rows: Vec<ReportRow>,
     cause: Option<String>,
     /// What Belay will do by itself, and when.
@@ -73,7 +77,13 @@ pub(crate) async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exi
         report
     } else {
         cluster.require_target(&snapshot, prefix_flag).await?;
-        WhyReport::from_workload(&snapshot, session)
+        let mut report = WhyReport::from_workload(&snapshot, session);
+        if let Some(member) = report.failing_member.take() {
+            let parts = SnapshotParts { neighbours: false, ..SnapshotParts::ALL };
+            let read = cluster.read_snapshot(&cluster.namespace, &member.name, parts).await;
+            report.put_member_first(member, &read, session);
+        }
+        report
     };
 
     match args.output.machine_format() {
@@ -98,6 +108,8 @@ impl WhyReport {
         let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.is(NextStep::Why));
         let mut report = Self {
             title: chain.title,
+            paint: Some(chain.assessment.state.icon().paint()),
+            failing_member: FailingMember::find(snapshot, chain.assessment.state, now),
             changes: diagnosis.changes.clone(),
             last_lines: LastLines::find(snapshot, &prefix, now),
             next_steps: steps.map(|step| step.text.clone()).collect(),
@@ -109,6 +121,8 @@ impl WhyReport {
         } else if let Some(cause) = &diagnosis.cause {
             report.cause = Some(cause.text());
             report.upcoming_action.clone_from(&cause.upcoming_action);
+        } else if chain.assessment.state != State::Ready {
+            report.cause = Some(chain.assessment.line);
         }
 
         for link in chain.links {
@@ -117,6 +131,35 @@ impl WhyReport {
         report.add_automation(&automation::rows(snapshot), snapshot, session);
         report.add_warnings(snapshot, &prefix, &diagnosis);
         report
+    }
+
+    /// Explains the member that fails, because the rest of the group only waits for it. `snapshot`
+    /// is that member's.
+    fn put_member_first(
+        &mut self,
+        mut member: FailingMember,
+        snapshot: &Snapshot,
+        session: &Session<'_>,
+    ) {
+        if snapshot.target().is_some() {
+            let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+            member.assessment.line = snapshot.assess(&prefix, session.out.now()).line;
+
+            let Self { upcoming_action, last_lines, mut next_steps, retry, .. } =
+                Self::from_workload(snapshot, session);
+            self.next_steps.retain(|step| !next_steps.contains(step));
+            next_steps.append(&mut self.next_steps);
+            self.next_steps = next_steps;
+            self.upcoming_action = upcoming_action;
+            self.last_lines = last_lines.or(self.last_lines.take());
+            self.retry = retry.or(self.retry.take());
+        }
+
+        let text = member.to_string();
+        self.title = format!("{} {}.", self.title, member.headline());
+        self.paint = Some(Paint::Bad);
+        self.cause = Some(text.clone());
+        self.rows.insert(0, ReportRow { name: "group".to_owned(), icon: Icon::Bad, text });
     }
 
     fn add_row(&mut self, name: &str, icon: Icon, text: String) {
@@ -170,6 +213,10 @@ impl WhyReport {
             self.add_row("setup", Icon::Warn, problem.message.clone());
         }
         for remark in diagnosis.remarks.iter().filter(|remark| remark.is_warning) {
+            // That member gets the first row.
+            if remark.note == Some(Note::MemberFails) && self.failing_member.is_some() {
+                continue;
+            }
             if remark.note == Some(Note::NewerSchema) {
                 self.add_row("schema", Icon::Warn, remark.message.clone());
             } else if !self.mentions(&remark.message) {
@@ -183,7 +230,10 @@ impl WhyReport {
 
     fn print(&self, snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
         let out = &mut *session.out;
-        out.print_line(Line::styled(Paint::Bold, self.title.as_str()).with_hanging_indent(0))?;
+        out.print_line(
+            Line::styled(self.paint.unwrap_or(Paint::Bold), self.title.as_str())
+                .with_hanging_indent(0),
+        )?;
         for ReportRow { name, icon, text } in &self.rows {
             let start = Line::new().plain(" ").icon(*icon, "").plain(format!(" {name:<8} "));
             let paint = if *icon == Icon::None { Paint::Dim } else { Paint::Plain };

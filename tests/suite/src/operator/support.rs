@@ -298,3 +298,11 @@ pub async fn miss_deadline(bed: &Bed, tag: &str) -> Result<()> {
     wait_for_release(bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
     bed.annotate("web", "deadline", "10m".into()).await
 }
+
+/// Gives the present pods of a workload another fate, such as `crash-loop` or `ready`.
+pub async fn let_pods_become(bed: &Bed, name: &str, fate: &str) -> Result<()> {
+    let annotation = format!("testbed/become={fate}");
+    let selector = format!("app={name}");
+    kubectl(bed, &["annotate", "pods", "-l", &selector, "--overwrite", &annotation]).await?;
+    Ok(())
+}

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_api::target::Gate;
 use belay_suite::operator::{
     Bed, Running, Wiring,
-    support::{gated, wired},
+    support::{following_to, gated, kubectl, wired},
 };
 use belay_testkit::{logs::STARTING, server::Server};
 use reqwest::{
@@ -52,6 +52,9 @@ async fn every_address_is_guarded_and_read_only_refuses_actions() -> Result<()> 
     ensure!(!html.contains("action?"), "{html}");
 
     assert_eq!(served.get(&hold).await?.status(), StatusCode::FORBIDDEN);
+    for link in [&hold, "?target=web", "target"] {
+        has(&served.html(link).await?, &[r#"href="./">All targets"#])?;
+    }
     assert_eq!(served.confirm(&hold, &[]).await?.status(), StatusCode::FORBIDDEN);
     operator.stop().await
 }
@@ -83,7 +86,7 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
         ("reject&version=v1.2.0", "reject web v1.2.0"),
         ("deploy&version=v1.2.0", "deploy web v1.2.0"),
         ("hold", "hold web"),
-        ("resume&version=v1.2.0", "resume web --allow v1.2.0"),
+        ("allow&version=v1.2.0", "resume web --keep-hold --allow v1.2.0"),
     ] {
         let words: Vec<_> = command.split(' ').chain(["--dry-run", PATIENT]).collect();
         bed.wait(&format!("the page to show the plan of `{command}`"), || async {
@@ -107,8 +110,7 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
         let link = action(&bed, query);
         bed.wait(&format!("{query} to be accepted"), || async {
             let answer = served.confirm(&link, &served.plan(&link).await?).await?;
-            ensure!(!answer.url().path().ends_with("action"), "{}", answer.text().await?);
-            Ok(())
+            has(&answer.text().await?, &[r#"id="result" class="callout good""#])
         })
         .await
     };
@@ -116,11 +118,80 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     gated(&bed, "web", "v1.2.0", Gate::Blocked).await?;
     apply("hold").await?;
     assert!(is_held(&bed).await?);
+    apply("allow&version=v1.2.0").await?;
+    assert!(is_held(&bed).await?);
     apply("resume").await?;
     assert!(!is_held(&bed).await?);
     bed.release("v1.3.0").await?;
-    apply("deploy&version=v1.3.0").await?;
+    has(&served.html(&action(&bed, "deploy&version=9.9.9")).await?, &["has not seen"])?;
+    apply("deploy&version=v1.3.0%20").await?;
     bed.wait_for_healthy("web", "v1.3.0").await?;
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_result_says_what_is_known_to_have_happened() -> Result<()> {
+    let bed = Bed::new("results").await?;
+    let operator = following_to(&bed, Wiring::default(), &["v1.1.0"]).await?;
+    bed.wait_for_condition("web", "Ready", "Ready").await?;
+    let served = Served::start(&bed, &[PATIENT]).await?;
+    let rollback = action(&bed, "rollback&version=v1.0.0");
+    let plan = served.plan(&rollback).await?;
+    let confirm_with_hold = async || {
+        let answer = served.confirm_with(&rollback, &plan, &[("hold", "true")]).await?;
+        anyhow::Ok(answer.text().await?)
+    };
+
+    // The API server fails instead of answering, because a webhook hangs up.
+    let webhook = Server::start(|_| async {}).await?;
+    let configuration = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
+        "metadata": { "name": bed.namespace },
+        "webhooks": [{
+            "name": "fails.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+            "clientConfig": { "url": format!("https://{}", webhook.address) },
+            "namespaceSelector": {
+                "matchLabels": { "kubernetes.io/metadata.name": bed.namespace },
+            },
+            "rules": [{
+                "apiGroups": ["belay.dev"], "apiVersions": ["*"], "operations": ["CREATE"],
+                "resources": ["rollbacks"],
+            }],
+        }],
+    });
+    let tool = bed.world.cluster.tool(belay_components::Binary::Kubectl)?;
+    tool.args(["create", "-f", "-"]).input(configuration.to_string()).ok().await?;
+    let kubeconfig = bed.world.cluster.admin_kubeconfig();
+    let roll_back = async |option| {
+        let command = plugin(&bed, &kubeconfig, &["rollback", "web", option, PATIENT])?;
+        anyhow::Ok(Command::from(command).output().await?)
+    };
+    bed.wait("the webhook to be called", || async {
+        has(
+            &String::from_utf8(roll_back("--dry-run=server").await?.stderr)?,
+            &["fails.example.com"],
+        )
+    })
+    .await?;
+
+    has(&confirm_with_hold().await?, &["The outcome is unknown", "held at"])?;
+    assert!(is_held(&bed).await?);
+
+    // A colleague rolls back first, so that only the hold is left to do.
+    kubectl(&bed, &["delete", "validatingwebhookconfiguration", &bed.namespace]).await?;
+    bed.annotate("web", "hold", json!(null)).await?;
+    bed.wait("the colleague's rollback", || async {
+        let output = roll_back("--yes").await?;
+        ensure!(output.status.success(), "{output:?}");
+        Ok(())
+    })
+    .await?;
+    bed.wait("the rollback to end", || async {
+        has(&served.html(&rollback).await?, &["There is nothing to do"])
+    })
+    .await?;
+    has(&confirm_with_hold().await?, &["Updates are on hold", "held at"])?;
+    assert!(is_held(&bed).await?);
     operator.stop().await
 }
 
@@ -142,6 +213,7 @@ async fn a_missing_permission_and_a_stopped_operator_show_on_the_page() -> Resul
     let page = served.html(&format!("?target={}/web", bed.namespace)).await?;
     has(&page, &["Pods could not be read", "Releases could not be read", "forbidden"])?;
     ensure!(!page.contains("action?"), "it has a button that this account may not use: {page}");
+    has(&page, &["Your Kubernetes role does not let you hold"])?;
     has(&served.html("?target=default/web").await?, &["nothing to show", "forbidden"])?;
 
     let hold = action(&bed, "hold");

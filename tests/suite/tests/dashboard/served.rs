@@ -1,6 +1,11 @@
 //! A running dashboard, and plain HTTP requests to it.
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::Path,
+    process::Command,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::{operator::Bed, programs::beside_test};
@@ -76,10 +81,27 @@ impl Served {
         Ok(serde_json::from_str(&json)?)
     }
 
-    /// Sends an action's form, as the page does.
+    /// Sends a new form of an action, as the page does.
     pub(crate) async fn confirm(&self, link: &str, plan: &[String]) -> Result<Response> {
+        self.confirm_with(link, plan, &[]).await
+    }
+
+    /// The same with more fields.
+    pub(crate) async fn confirm_with(
+        &self,
+        link: &str,
+        plan: &[String],
+        fields: &[(&str, &str)],
+    ) -> Result<Response> {
+        static NEXT_FORM: AtomicU64 = AtomicU64::new(0);
+
+        let form = NEXT_FORM.fetch_add(1, Ordering::Relaxed);
         let mut encoder = self.address.clone();
-        encoder.query_pairs_mut().append_pair("plan", &serde_json::to_string(plan)?);
+        encoder
+            .query_pairs_mut()
+            .append_pair("plan", &serde_json::to_string(plan)?)
+            .append_pair("form", &form.to_string())
+            .extend_pairs(fields);
         let request = self
             .client
             .post(self.address.join(link)?)

@@ -1,4 +1,4 @@
-//! The one diagnosis of a target: its state, the cause, and the next step.
+//! The one diagnosis of a target: the cause of its state, and the next step.
 //!
 //! A status has several conditions, gates and notes at once, and the pods may know more. If each
 //! verb chose among them, the verbs would contradict each other. So `status`, `why`, `doctor` and
@@ -127,6 +127,22 @@ impl Diagnosis {
     }
 }
 
+/// Says what is wrong with the pods, if they were read.
+pub fn describe_pod_cause(
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+    now: Timestamp,
+) -> Option<String> {
+    snapshot.pods.value()?;
+    let findings = PodFindings::new(snapshot, prefix, now);
+    match (&findings.cause, &findings.troubled) {
+        (Some(cause), _) if cause.is_fault() => Some(cause.to_string()),
+        (_, Some(pod)) => Some(pod.line.log_line()),
+        (Some(cause), None) if findings.lacks_pods() => Some(cause.to_string()),
+        _ => None,
+    }
+}
+
 fn find_changes(evidence: &Evidence<'_>) -> Option<Changes> {
     let is_in_trouble = evidence.is_in_trouble();
     if !is_in_trouble && !evidence.is_in_foreign_rollout() {
@@ -144,4 +160,4 @@ fn find_changes(evidence: &Evidence<'_>) -> Option<Changes> {
 #[cfg(test)]
 mod failure_tests;
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;

@@ -1,6 +1,6 @@
 //! Several targets with their workloads: those of a namespace, of the cluster, or of a group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
 use kube::ResourceExt as _;
@@ -20,11 +20,24 @@ pub struct ListedTarget {
     pub live: Fact<Option<LiveWorkload>>,
     /// The image in the workload's chart. It is set at `Depth::Chart`, if Helm installed it.
     pub declared_image: Option<DeclaredImage>,
-    /// The versions that have a ready pod, if `Cluster::read_serving` has read them.
+    pub details: ListedDetails,
+}
+
+/// What a list reads only for the few targets that are not at rest.
+#[derive(Debug, Clone, Default)]
+pub struct ListedDetails {
+    /// The versions that have a ready pod.
     pub serving: Option<Vec<String>>,
+    pub pod_cause: Option<String>,
+    pub rollback_cause: Option<String>,
 }
 
 impl ListedTarget {
+    pub fn new(target: Object<ReleaseTarget>) -> Self {
+        let details = ListedDetails::default();
+        Self { target, live: Fact::default(), declared_image: None, details }
+    }
+
     pub fn status(&self) -> Option<&TargetStatus> {
         self.target.value.status.as_ref()
     }
@@ -62,6 +75,14 @@ pub struct Fleet {
 }
 
 impl Fleet {
+    /// Returns the targets whose workloads have these names.
+    pub fn targets_of(&self, workloads: &BTreeSet<NamespacedName>) -> Vec<NamespacedName> {
+        let targets = self.targets.iter().filter(|listed| {
+            listed.workload_name().is_some_and(|workload| workloads.contains(&workload))
+        });
+        targets.map(|listed| NamespacedName::from_object(&listed.target.value)).collect()
+    }
+
     /// Summarizes a target. Its state is `Unknown` while no operator updates its status.
     pub fn summary(&self, listed: &ListedTarget) -> TargetSummary {
         match self.operators.outage(listed.status()) {

@@ -2,7 +2,8 @@
 //!
 //! A button stands for a command line, which is parsed and run like a typed one. The verb runs once
 //! to show its plan. It runs again when the person confirms, and then writes only if its plan is
-//! still the same: see [`Review`].
+//! still the same: see [`Review`]. A result has a page of its own, without buttons, because the
+//! target's page shows the old state until the operator has acted.
 
 use askama::Template;
 use belay_api::shell::quote;
@@ -10,14 +11,20 @@ use clap::Parser as _;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::{Dashboard, html::Frame, links::encode, words::sentence};
+use super::{
+    Dashboard,
+    html::{Frame, tone},
+    links::encode,
+    words::sentence,
+};
 use crate::{
     Cluster, Console, Error, Exit, Session,
     cli::{self, Cli},
     facts::snapshot::NamespacedName,
     out::Terminal,
+    print::Icon,
     session::Review,
-    verbs::{approve, deploy, hold, reject, resume, rollback},
+    verbs::{approve, change::is_answer_lost, deploy, hold, reject, resume, rollback},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -28,8 +35,9 @@ pub(super) enum ActionVerb {
     ApproveNow,
     Reject,
     Hold,
-    /// With a version, it also allows that version again.
     Resume,
+    /// Allows a blocked version again, and leaves a hold alone.
+    Allow,
     Rollback,
     /// Without a version, the page asks for one.
     Deploy,
@@ -39,6 +47,7 @@ impl ActionVerb {
     fn name_in_query(self) -> &'static str {
         match self {
             Self::ApproveNow => "approve-now",
+            Self::Allow => "allow",
             _ => self.command(),
         }
     }
@@ -48,7 +57,7 @@ impl ActionVerb {
             Self::Approve | Self::ApproveNow => "approve",
             Self::Reject => "reject",
             Self::Hold => "hold",
-            Self::Resume => "resume",
+            Self::Resume | Self::Allow => "resume",
             Self::Rollback => "rollback",
             Self::Deploy => "deploy",
         }
@@ -61,8 +70,22 @@ impl ActionVerb {
             Self::Reject => "Reject",
             Self::Hold => "Hold",
             Self::Resume => "Resume",
+            Self::Allow => "Allow",
             Self::Rollback => "Roll back",
             Self::Deploy => "Deploy",
+        }
+    }
+
+    /// Says what has happened once the verb has succeeded.
+    fn result(self) -> &'static str {
+        match self {
+            Self::Approve | Self::ApproveNow => "The version is approved",
+            Self::Reject => "The version is rejected",
+            Self::Hold => "Updates are on hold",
+            Self::Resume => "The target is resumed",
+            Self::Allow => "The version is allowed",
+            Self::Rollback => "The rollback is requested",
+            Self::Deploy => "The version is accepted",
         }
     }
 
@@ -83,6 +106,9 @@ pub(super) struct Action {
     /// `--force` of `deploy`.
     #[serde(default)]
     pub(super) force: bool,
+    /// What the person had typed before an error.
+    #[serde(default)]
+    pub(super) reason: String,
 }
 
 fn yes() -> bool {
@@ -107,6 +133,8 @@ impl askama::filters::HtmlSafe for Button {}
 /// What the form below a plan sends.
 #[derive(Default, Deserialize)]
 pub(super) struct Confirmation {
+    /// Tells this form from every other, so that it is carried out only once.
+    pub(super) form: u64,
     /// The lines of the plan that the page showed, as JSON.
     plan: String,
     #[serde(default)]
@@ -127,10 +155,46 @@ pub(super) struct ActionPage {
     plan: Option<ShownPlan>,
     /// Whether the person had confirmed another plan.
     has_changed: bool,
-    is_done: bool,
+    outcome: Outcome,
     /// What the verb printed besides its plan.
     output: Vec<String>,
     error: Option<Error>,
+}
+
+/// What has become of a verb that does not wait for a confirmation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// The verb has done what this verb says.
+    Done(ActionVerb),
+    NothingToDo,
+    Failed,
+    /// The answer to a write was lost.
+    Unknown,
+}
+
+impl Outcome {
+    fn heading(self) -> &'static str {
+        match self {
+            Self::Done(verb) => verb.result(),
+            Self::NothingToDo => "There is nothing to do",
+            Self::Failed => "That did not work",
+            Self::Unknown => "The outcome is unknown",
+        }
+    }
+
+    fn tone(self) -> &'static str {
+        tone(match self {
+            Self::Done(_) => Icon::Good,
+            Self::NothingToDo => Icon::Idle,
+            Self::Failed => Icon::Bad,
+            Self::Unknown => Icon::Warn,
+        })
+    }
+
+    /// Whether the page may offer to try again. After a write, that would be a further step.
+    fn has_changed_nothing(self) -> bool {
+        matches!(self, Self::NothingToDo | Self::Failed)
+    }
 }
 
 struct ShownPlan {
@@ -160,7 +224,6 @@ impl ShownPlan {
 impl Action {
     pub(super) fn button(&self) -> Button {
         let label = match (self.verb, &self.version) {
-            (ActionVerb::Resume, Some(_)) => "Allow",
             (ActionVerb::Rollback, Some(_)) => "Roll back to this",
             (ActionVerb::Deploy, None) => "Deploy a version",
             (verb, _) => verb.label(),
@@ -194,6 +257,9 @@ impl Action {
         if self.verb == ActionVerb::ApproveNow {
             words.push("--now".to_owned());
         }
+        if self.verb == ActionVerb::Allow {
+            words.push("--keep-hold".to_owned());
+        }
         if self.verb == ActionVerb::Rollback && *hold {
             words.push("--hold".to_owned());
         }
@@ -208,7 +274,9 @@ impl Action {
         match (self.verb, &self.version) {
             (_, None) => {}
             (ActionVerb::Rollback, Some(version)) => words.push(format!("--to={version}")),
-            (ActionVerb::Resume, Some(version)) => words.push(format!("--allow={version}")),
+            (ActionVerb::Resume | ActionVerb::Allow, Some(version)) => {
+                words.push(format!("--allow={version}"));
+            }
             (_, Some(version)) if version.starts_with('-') => {
                 words.extend(["--".to_owned(), version.clone()]);
             }
@@ -220,14 +288,19 @@ impl Action {
     /// Runs the verb, and returns the page with its result. Without a confirmation, the verb only
     /// works out its plan.
     pub(super) async fn run(
-        self,
+        mut self,
         dashboard: &Dashboard,
         confirmation: Option<Confirmation>,
     ) -> ActionPage {
+        // A version that was pasted often has a space at its end.
+        self.version = self.version.map(|version| version.trim().to_owned());
         let agreed_plan =
             confirmation.as_ref().and_then(|form| serde_json::from_str(&form.plan).ok());
         let was_confirmed = confirmation.is_some();
-        let form = confirmation.unwrap_or_default();
+        let form = confirmation.unwrap_or_else(|| Confirmation {
+            reason: self.reason.clone(),
+            ..Confirmation::default()
+        });
         let arguments = self.arguments(&form);
 
         let environment = dashboard.environment.clone();
@@ -245,6 +318,15 @@ impl Action {
         // Once the plan is agreed, the verb has run, so the page must not offer the form again.
         let is_agreed = review.is_agreed();
         let plan = if is_agreed { None } else { review.plan.as_deref().map(ShownPlan::new) };
+        // A rollback that somebody else has made in the meantime has no plan, but still holds.
+        let has_only_held = self.verb == ActionVerb::Rollback && form.hold;
+        let outcome = match &result {
+            Ok(_) if is_agreed => Outcome::Done(self.verb),
+            Ok(_) if has_only_held => Outcome::Done(ActionVerb::Hold),
+            Ok(_) => Outcome::NothingToDo,
+            Err(error) if is_agreed && is_answer_lost(error) => Outcome::Unknown,
+            Err(_) => Outcome::Failed,
+        };
         let output = captured.stdout.text() + &captured.stderr.text();
         // The flags come first, because the arguments may end with `-- VERSION`.
         let flags = dashboard.cluster.flags.for_kubectl();
@@ -253,10 +335,10 @@ impl Action {
             frame: Frame::new(dashboard, format!("{} {}", self.verb.label(), self.target)),
             command: format!("kubectl release{flags} {}", quoted.join(" ")),
             action: self,
-            form,
+            form: Confirmation { form: dashboard.answers.new_form(), ..form },
             has_changed: was_confirmed && plan.is_some(),
             plan,
-            is_done: is_agreed && result.is_ok(),
+            outcome,
             output: output.lines().map(str::to_owned).collect(),
             error: result.err(),
         }
@@ -278,11 +360,6 @@ impl Action {
 }
 
 impl ActionPage {
-    /// Returns the address of the target's page, if the action is done.
-    pub(super) fn next_page(&self) -> Option<String> {
-        self.is_done.then(|| format!("./?target={}", self.action.target))
-    }
-
     /// Returns an error status if the verb has failed, or if a confirmed plan was not carried out.
     pub(super) fn status(&self) -> http::StatusCode {
         if self.error.is_some() || self.has_changed {
@@ -330,7 +407,7 @@ mod tests {
     #[case(ActionVerb::Reject, Some("--yes"), "", "reject cart -n shop -- --yes")]
     #[case(ActionVerb::Hold, None, "--all", "hold cart -n shop --reason=--all")]
     #[case(ActionVerb::Hold, None, " ", "hold cart -n shop")]
-    #[case(ActionVerb::Resume, Some("v2"), "", "resume cart -n shop --allow=v2")]
+    #[case(ActionVerb::Allow, Some("v2"), "", "resume cart -n shop --keep-hold --allow=v2")]
     #[case(ActionVerb::Rollback, Some("--force"), "", "rollback cart -n shop --to=--force")]
     fn a_button_stands_for_a_command_line_in_which_text_stays_text(
         #[case] verb: ActionVerb,
@@ -345,8 +422,9 @@ mod tests {
             version: version.map(str::to_owned),
             offers_hold: false,
             force: false,
+            reason: String::new(),
         };
-        let form = Confirmation { plan: String::new(), reason: reason.to_owned(), hold: false };
+        let form = Confirmation { reason: reason.to_owned(), ..Confirmation::default() };
 
         let arguments = action.arguments(&form);
 

@@ -12,7 +12,10 @@ use belay_engine::plan::pipeline_label;
 use futures::{StreamExt as _, stream::BoxStream};
 use jiff::Timestamp;
 use kube::runtime::watcher::Config;
-use tokio::{sync::mpsc::Sender, time::Instant};
+use tokio::{
+    sync::mpsc::Sender,
+    time::{Instant, timeout},
+};
 
 use super::{
     Dashboard,
@@ -25,7 +28,9 @@ use crate::{
     Error, ErrorClass,
     facts::snapshot::{Fact, ListedTarget, NamespacedName, Snapshot, UnknownReason},
     read::{SnapshotParts, api::api_resource, fleet::Depth, group::SharedFleet},
-    verbs::status::refresh::{Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_target},
+    verbs::status::refresh::{
+        Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_fleet, watch_target,
+    },
 };
 
 const RATE: Rate = Rate { min_interval: Duration::from_millis(500), poll_seconds: 5 };
@@ -35,6 +40,13 @@ const WATCH_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
 /// A target's neighbours are not read more often, because that lists the whole namespace.
 const NEIGHBOURS_AGE: Duration = Duration::from_secs(30);
+
+/// How old the list's words about pods may get.
+const PODS_AGE: Duration = Duration::from_secs(10);
+
+/// After this long, the browser hears that a read has no answer yet. It must hear that before it
+/// takes the silence for the end of this program.
+const SLOW_READ: Duration = Duration::from_secs(4);
 
 enum PageData {
     Overview(OverviewData),
@@ -111,8 +123,7 @@ impl LivePage {
             Some(PageData::Target(snapshot)) => {
                 // After a failed read the page shows old data, so it offers no buttons.
                 let permissions = if self.failure.is_none() { self.permissions } else { None };
-                content.target =
-                    Some(TargetPage::new(snapshot, permissions.unwrap_or_default(), &options));
+                content.target = Some(TargetPage::new(snapshot, permissions, &options));
             }
             None => {}
         }
@@ -157,10 +168,14 @@ impl LivePage {
             match tick {
                 Tick::Read => {
                     let changes = refresh.throttle(last_read).await;
-                    self.read(Some(&changes)).await;
+                    report_slow_read(browser, self.read(Some(&changes))).await?;
                     last_read = Instant::now();
                 }
-                Tick::ReadLease => self.check_operators().await,
+                Tick::ReadLease if self.quotes_pods() && last_read.elapsed() > PODS_AGE => {
+                    report_slow_read(browser, self.read(Some(&Changes::default()))).await?;
+                    last_read = Instant::now();
+                }
+                Tick::ReadLease => report_slow_read(browser, self.check_operators()).await?,
                 Tick::UpdateAges | Tick::Timeout => {}
             }
 
@@ -294,6 +309,10 @@ impl LivePage {
             || reasons.iter().any(|reason| matches!(reason, Some(UnknownReason::Unreachable(_))))
     }
 
+    fn quotes_pods(&self) -> bool {
+        matches!(&self.data, Some(PageData::Overview(overview)) if overview.quotes_pods())
+    }
+
     fn watch_key(&self) -> WatchKey {
         let Some(PageData::Target(snapshot)) = &self.data else { return WatchKey::default() };
         WatchKey {
@@ -312,12 +331,12 @@ impl LivePage {
         let releases = cluster.api(&api_resource::<Release>(), namespace);
         let rollbacks = cluster.api(&api_resource::<Rollback>(), namespace);
 
-        // The list shows every ReleaseTarget, and the Releases that pipelines have recorded.
+        // The list shows every target, and the Releases that pipelines have recorded.
         let Some(NamespacedName { namespace, name }) = &self.target else {
             let prefix = self.dashboard.global.annotation_prefix.clone().unwrap_or_default();
             let pipelines_only = Config::default().labels(&pipeline_label(&prefix));
             let streams = [
-                watch_changes(targets, Config::default()),
+                watch_fleet(cluster, self.dashboard.scope()),
                 watch_changes(releases, pipelines_only),
             ];
             return futures::stream::select_all(streams).boxed();
@@ -341,6 +360,20 @@ impl LivePage {
             streams.push(watch_changes(targets, Config::default()));
         }
         futures::stream::select_all(streams).boxed()
+    }
+}
+
+/// Awaits a read, and keeps telling the browser while the API server has not answered.
+pub(super) async fn report_slow_read<T>(
+    browser: &Sender<Event>,
+    read: impl Future<Output = T>,
+) -> Result<T, PageClosed> {
+    let mut read = Box::pin(read);
+    loop {
+        match timeout(SLOW_READ, &mut read).await {
+            Ok(result) => return Ok(result),
+            Err(_) => send_event(browser, "state", "waiting").await?,
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //! the other verbs. `guard` decides who may ask at all.
 
 mod action;
+mod answers;
 pub mod args;
 mod guard;
 mod html;
@@ -21,9 +22,12 @@ use std::{io, net::Ipv4Addr, sync::Arc};
 use jiff::Timestamp;
 use tokio::net::TcpListener;
 
+use self::{answers::Answers, args::DashboardArgs, guard::RequestGuard};
 #[cfg(test)]
-pub(crate) use self::target_page::tests::diagnosis_on_page;
-use self::{args::DashboardArgs, guard::RequestGuard};
+pub(crate) use self::{
+    overview::tests::state_in_list,
+    target_page::tests::{diagnosis_on_page, options, state_on_page},
+};
 use super::display::DisplayOptions;
 use crate::{Cluster, Error, Exit, Session, cli::global::GlobalArgs, out::Environment};
 
@@ -34,6 +38,7 @@ struct Dashboard {
     environment: Environment,
     args: DashboardArgs,
     guard: RequestGuard,
+    answers: Answers,
 }
 
 impl Dashboard {
@@ -73,6 +78,7 @@ pub(crate) async fn run(args: &DashboardArgs, session: &mut Session<'_>) -> Resu
         environment: session.out.environment.clone(),
         args: args.clone(),
         guard,
+        answers: Answers::default(),
     };
     axum::serve(listener, server::router(Arc::new(dashboard)))
         .await

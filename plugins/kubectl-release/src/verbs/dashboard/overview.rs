@@ -1,30 +1,27 @@
 //! The list of all targets, in sections by how much they need a person.
 
 use askama::Template;
-use belay_api::{NamedValue as _, Release, reasons::TargetReadyReason, target::Gate};
-use kube::ResourceExt as _;
+use belay_api::target::Gate;
+use jiff::Timestamp;
 
 use super::{
     Dashboard,
-    html::{Moment, icon_of, tone},
+    html::{Moment, tone},
     words,
 };
 use crate::{
     Error,
     facts::{
-        history::HistoryEntry,
-        obstacle::{GatedVersion, StuckRelease, is_block},
+        obstacle::is_block,
+        pipeline::ListedPipeline,
         snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Outage},
-        summary::TargetSummary,
+        state::{Assessment, PodCount, State},
     },
     print::Icon,
     read::fleet::Depth,
     verbs::{
         display::DisplayOptions,
-        status::{
-            backlog::{self, needs_person},
-            refresh::Changes,
-        },
+        status::{backlog, refresh::Changes},
     },
 };
 
@@ -32,8 +29,7 @@ use crate::{
 #[derive(Clone, Default)]
 pub(super) struct OverviewData {
     pub(super) fleet: Fleet,
-    /// The active Release of each target that a pipeline deploys.
-    pipelines: Fact<Vec<Release>>,
+    pipelines: Fact<Vec<ListedPipeline>>,
     has_all_namespaces: bool,
 }
 
@@ -47,42 +43,35 @@ impl OverviewData {
         let cluster = &dashboard.cluster;
         let scope = dashboard.scope();
         let prefix = dashboard.global.annotation_prefix.as_ref();
-        let changed = changes.and_then(Changes::known_targets);
+        let changed = changes.and_then(|changes| changes.known_targets_in(&self.fleet));
 
         let selector = None;
         let fleet = &mut self.fleet;
-        if let Some(changed) = changed {
-            cluster.update_fleet(fleet, changed, selector, Depth::Target, prefix).await?;
+        if let Some(changed) = &changed {
+            cluster.update_fleet(fleet, changed, selector, Depth::Workload, prefix).await?;
         } else {
-            *fleet = cluster.read_fleet(scope, selector, Depth::Target, prefix).await?;
+            *fleet = cluster.read_fleet(scope, selector, Depth::Workload, prefix).await?;
         }
         if changed.is_none() || changes.is_some_and(|changes| changes.has_others) {
             let prefix = prefix.cloned().unwrap_or_default();
-            self.pipelines = cluster.list_active_pipeline_releases(scope, &prefix).await.into();
+            self.pipelines = cluster.list_pipelines(scope, &prefix).await.into();
         }
 
-        // Read only the workloads that a row still needs, because they are large.
-        let lacks_workload =
-            |listed: &mut ListedTarget| listed.live.value().is_none() && needs_workload(listed);
-        let mut with_workload: Vec<_> = fleet.targets.extract_if(.., lacks_workload).collect();
-        cluster.read_workloads(scope, &mut with_workload, prefix).await;
-        fleet.targets.append(&mut with_workload);
-
         cluster.check_operators(fleet).await;
-        cluster.read_serving(fleet, prefix).await;
+        cluster.read_pods_of_unsettled(fleet, prefix, Timestamp::now()).await;
+        cluster.read_rollback_causes(fleet).await;
         Ok(Self { has_all_namespaces: scope.is_none(), ..self })
     }
-}
 
-/// Whether the row depends on the workload: on its pods, or on its `tag-pattern`.
-fn needs_workload(listed: &ListedTarget) -> bool {
-    let Some(status) = listed.status() else { return false };
-    TargetSummary::from_status(Some(status)).is_first_rollout()
-        || status.candidates.iter().any(|candidate| candidate.known_gate() == Some(Gate::Range))
+    /// Whether a row quotes pods. No watch of the list reports what happens to those.
+    pub(super) fn quotes_pods(&self) -> bool {
+        self.fleet.targets.iter().any(|listed| listed.details.pod_cause.is_some())
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Urgency {
+    TooFewPods,
     NeedsPerson,
     InProgress,
     Waiting,
@@ -90,44 +79,29 @@ enum Urgency {
 }
 
 impl Urgency {
-    const ALL: [Self; 4] = [Self::NeedsPerson, Self::InProgress, Self::Waiting, Self::UpToDate];
+    const ALL: [Self; 5] =
+        [Self::TooFewPods, Self::NeedsPerson, Self::InProgress, Self::Waiting, Self::UpToDate];
+
+    fn of(assessment: &Assessment) -> Self {
+        if assessment.has_too_few_pods() {
+            return Self::TooFewPods;
+        }
+        match assessment.state {
+            State::Ready => Self::UpToDate,
+            State::Held | State::Observed | State::Waiting => Self::Waiting,
+            State::PodsMissing | State::Progressing => Self::InProgress,
+            _ => Self::NeedsPerson,
+        }
+    }
 
     fn title(self) -> &'static str {
         match self {
+            Self::TooFewPods => "Too few pods",
             Self::NeedsPerson => "Needs a person",
             Self::InProgress => "In progress",
             Self::Waiting => "Held or waiting",
             Self::UpToDate => "Up to date",
         }
-    }
-
-    fn icon(self) -> Icon {
-        match self {
-            Self::NeedsPerson => Icon::Warn,
-            Self::InProgress => Icon::Busy,
-            Self::Waiting => Icon::Idle,
-            Self::UpToDate => Icon::Good,
-        }
-    }
-
-    fn tone(self) -> &'static str {
-        tone(self.icon())
-    }
-
-    /// The badge of a row in this section. That is the target's own, unless its colour would
-    /// contradict the section. The list knows more than the status, such as the workload's pods.
-    fn badge(self, (icon, state): (Icon, String)) -> (Icon, String) {
-        if icon == self.icon() || (icon == Icon::Bad && self == Self::NeedsPerson) {
-            return (icon, state);
-        }
-
-        let state = match self {
-            Self::NeedsPerson => words::NEEDS_ATTENTION,
-            Self::InProgress => TargetReadyReason::Progressing.as_str(),
-            Self::Waiting => words::WAITING,
-            Self::UpToDate => TargetReadyReason::Ready.as_str(),
-        };
-        (self.icon(), state.to_owned())
     }
 }
 
@@ -148,11 +122,16 @@ struct Section {
     rows: Vec<TargetRow>,
 }
 
+impl Section {
+    /// The colour of its worst row.
+    fn tone(&self) -> &'static str {
+        tone(self.rows.first().map_or(Icon::Idle, |row| row.assessment.state.icon()))
+    }
+}
+
 struct TargetRow {
-    urgency: Urgency,
     target: NamespacedName,
-    icon: Icon,
-    state: String,
+    assessment: Assessment,
     version: String,
     /// The version that comes next.
     next: Option<String>,
@@ -165,17 +144,14 @@ impl Overview {
         let OverviewData { fleet, pipelines, has_all_namespaces, .. } = data;
         let workload_rows =
             fleet.targets.iter().map(|listed| TargetRow::new(data, listed, options));
-        let pipeline_rows = pipelines
-            .items()
-            .iter()
-            .map(|release| TargetRow::from_pipeline_release(release, options));
+        let pipeline_rows =
+            pipelines.items().iter().map(|listed| TargetRow::from_pipeline(listed, options));
         let mut rows: Vec<_> = workload_rows.chain(pipeline_rows).collect();
-        // Broken targets come first in their section. The rest are sorted by name.
-        rows.sort_by_cached_key(|row| (row.icon != Icon::Bad, row.target.to_string()));
+        rows.sort_by_cached_key(|row| (row.assessment.state, row.target.to_string()));
 
         let sections = Urgency::ALL.map(|urgency| Section {
             urgency,
-            rows: rows.extract_if(.., |row| row.urgency == urgency).collect(),
+            rows: rows.extract_if(.., |row| Urgency::of(&row.assessment) == urgency).collect(),
         });
 
         let mut notices: Vec<_> = fleet.operators.notes_on_failed_reads().collect();
@@ -212,177 +188,100 @@ impl TargetRow {
     fn new(data: &OverviewData, listed: &ListedTarget, options: &DisplayOptions) -> Self {
         let summary = data.fleet.summary(listed);
         let status = listed.status();
-        let target = &listed.target.value;
-        let problem = backlog::describe_problem(listed, &summary);
-        let newer = backlog::newer_versions(listed, options);
-        // A blocked version asks nothing of a person. Either somebody wanted the block, or the
-        // target's state already shows the failure.
-        let actionable =
-            newer.iter().find(|version| needs_person(version.gate) && !is_block(version.gate));
-
-        // The team has chosen the range, so a version outside it does not wait for anything.
-        let is_outside_range = !newer.is_empty()
-            && newer.iter().all(|version| version.gate == Gate::Range)
-            && status.and_then(StuckRelease::from_status).is_none();
-        let is_behind = backlog::is_behind(listed, &summary, options) && !is_outside_range;
-
-        let urgency = if problem.is_some() || actionable.is_some() {
-            Urgency::NeedsPerson
-        } else if summary.progressing.is_some() {
-            Urgency::InProgress
-        } else if !summary.is_ready() || is_behind {
-            Urgency::Waiting
-        } else {
-            Urgency::UpToDate
-        };
-
-        let waiting =
-            backlog::waiting_version(listed, &summary, options).filter(|_| !is_outside_range);
-        // The message of `RolledBack` says only what runs. The blocked version says why.
-        let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
-        let message = match (problem, actionable.or(waiting.as_ref())) {
-            // The target's own problem comes first.
-            (Some(problem), newer) if newer.is_none() || !is_rolled_back => {
-                if backlog::has_bad_state(&summary) {
-                    words::describe_state(&summary)
-                } else {
-                    problem
-                }
-            }
-            // Otherwise the row explains the newer version, or else the target's state.
-            (_, Some(GatedVersion { gate: Gate::Approval, tag, .. })) => {
-                format!("{tag} waits for an approval")
-            }
-            (_, Some(GatedVersion { gate, tag, .. })) => {
-                let why = status.map(|status| words::why_it_waits(status, tag, options.now));
-                format!("{tag} {}: {}", words::describe_gate(Some(*gate)), why.unwrap_or_default())
-            }
-            (_, None) if urgency == Urgency::UpToDate => String::new(),
-            (_, None) => words::describe_state(&summary),
-        };
+        let wanted = status.and_then(|status| status.wanted.as_ref()?.tag.clone());
 
         let current = status.and_then(|status| status.current.clone()).unwrap_or_default();
-        let version = match &listed.serving {
+        let version = match listed.details.serving.as_deref() {
+            None if summary.is_unsettled() && wanted.is_some() => String::new(),
+            None | Some([]) => current.tag.or(current.image).unwrap_or_default(),
             Some(serving) => words::list_versions(serving),
-            None if summary.is_unsettled()
-                && status.is_some_and(|status| status.wanted.is_some()) =>
-            {
-                String::new()
-            }
-            None => current.tag.or(current.image).unwrap_or_default(),
         };
-        let next = match waiting {
+        let next = match backlog::waiting_version(listed, &summary, options) {
             Some(waiting) if is_block(waiting.gate) => None,
-            Some(waiting) => Some(waiting.tag),
-            None => status.and_then(|status| status.wanted.as_ref()?.tag.clone()),
+            // The team has chosen the range, so a version outside it does not wait for anything.
+            Some(waiting) if waiting.gate != Gate::Range => Some(waiting.tag),
+            _ => wanted,
         };
 
-        let (icon, state) = urgency.badge(words::state(&summary, status));
+        let assessment = listed.assess(&data.fleet.operators, options.now);
+        // The conditions do not say since when pods have been missing.
+        let since = summary.since.filter(|_| assessment.state != State::PodsMissing);
         Self {
-            urgency,
-            target: NamespacedName::from_object(target),
-            icon,
+            target: NamespacedName::from_object(&listed.target.value),
             next: next.filter(|next| *next != version),
             version,
-            message: words::sentence(&message),
-            since: summary.since.map(|since| Moment::new(since, options)),
-            state,
+            message: words::sentence(&assessment.line),
+            since: since.map(|since| Moment::new(since, options)),
+            assessment,
         }
     }
 
-    fn from_pipeline_release(release: &Release, options: &DisplayOptions) -> Self {
-        let entry = HistoryEntry::without_rollbacks(release);
-        // The history paints a failed Release as bad, and one that is under way as a warning.
-        let (urgency, icon) = match icon_of(entry.paint()) {
-            Icon::Bad => (Urgency::NeedsPerson, Icon::Bad),
-            Icon::Warn => (Urgency::InProgress, Icon::Busy),
-            _ => (Urgency::UpToDate, Icon::Good),
+    fn from_pipeline(listed: &ListedPipeline, options: &DisplayOptions) -> Self {
+        let ListedPipeline { target, active, deploying, assessment } = listed.clone();
+        let message = match assessment.line.as_str() {
+            "" => "A pipeline deploys this target.".to_owned(),
+            line => words::sentence(line),
         };
-        Self {
-            urgency,
-            target: NamespacedName {
-                namespace: release.namespace().unwrap_or_default(),
-                name: release.spec.config.target_name.clone(),
-            },
-            icon,
-            state: entry.status,
-            version: entry.tag,
-            next: None,
-            message: entry.note.unwrap_or_else(|| "A pipeline deploys this target.".to_owned()),
-            since: entry.time.map(|when| Moment::new(when, options)),
-        }
+        let since = active.time.map(|when| Moment::new(when, options));
+        Self { target, assessment, version: active.tag, next: deploying, message, since }
     }
 
     fn tone(&self) -> &'static str {
-        tone(self.icon)
+        tone(self.assessment.state.icon())
+    }
+
+    fn lacks_pods(&self) -> bool {
+        self.assessment.pods.is_some_and(PodCount::are_missing)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use rstest::rstest;
-    use serde_json::{Value, json};
+pub(super) mod tests {
+    use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::Note};
 
     use super::{super::target_page::tests::options, *};
-    use crate::facts::snapshot::Object;
+    use crate::facts::diagnosis::tests::Scene;
 
-    fn member(state: &str, gate: Option<&str>) -> ListedTarget {
-        let condition = |kind: &str, reason: &str| {
-            json!({
-                "type": kind, "status": "True", "reason": reason, "message": "",
-                "lastTransitionTime": "2026-01-01T00:00:00Z",
-            })
-        };
-        let rolling = [condition("Ready", "Progressing"), condition("Progressing", "Rolling")];
-        let conditions = match state {
-            "Progressing" => rolling.to_vec(),
-            "Crashing" => [&rolling[..], &[condition("CrashLoop", "CrashLoop")]].concat(),
-            _ => vec![condition("Ready", state)],
-        };
-        let candidates: Vec<_> =
-            gate.iter().map(|gate| json!({ "tag": "v2", "gate": gate })).collect();
-        let target = json!({
-            "metadata": { "namespace": "shop", "name": "cart" },
-            "status": {
-                "conditions": conditions, "candidates": candidates, "current": { "tag": "v1" },
-            },
-        });
-        let target = Object { value: serde_json::from_value(target).unwrap(), raw: Value::Null };
-        ListedTarget { target, live: Fact::default(), declared_image: None, serving: None }
+    /// The colour, the badge and the message of a target's row.
+    pub(crate) fn state_in_list(listed: &ListedTarget, now: Timestamp) -> [String; 3] {
+        let options = DisplayOptions { now, ..options() };
+        let row = TargetRow::new(&OverviewData::default(), listed, &options);
+        [row.tone().to_owned(), row.assessment.state.label().to_owned(), row.message]
     }
 
-    #[rstest]
-    #[case("Stalled", None, Urgency::NeedsPerson, (Icon::Bad, "Stalled"))]
-    #[case("RolledBack", Some("Blocked"), Urgency::NeedsPerson, (Icon::Bad, "Rolled back"))]
-    #[case("Unknown", None, Urgency::NeedsPerson, (Icon::Warn, "Unknown"))]
-    #[case("Ready", Some("Approval"), Urgency::NeedsPerson, (Icon::Warn, "Needs approval"))]
-    #[case("Ready", Some("RegistryDenied"), Urgency::NeedsPerson, (Icon::Warn, "Needs attention"))]
-    #[case("Crashing", None, Urgency::NeedsPerson, (Icon::Bad, "Crashing"))]
-    #[case("Progressing", None, Urgency::InProgress, (Icon::Busy, "Progressing"))]
-    #[case("Held", None, Urgency::Waiting, (Icon::Idle, "Held"))]
-    #[case("Ready", Some("Window"), Urgency::Waiting, (Icon::Idle, "Waiting"))]
-    #[case("Ready", Some("Blocked"), Urgency::Waiting, (Icon::Idle, "Waiting"))]
-    #[case("Ready", Some("Lower"), Urgency::UpToDate, (Icon::Good, "Ready"))]
-    #[case("Ready", Some("Range"), Urgency::UpToDate, (Icon::Good, "Ready"))]
-    #[case("Held", Some("Range"), Urgency::Waiting, (Icon::Idle, "Held"))]
-    fn state_and_gate_decide_the_section_and_the_badge_of_a_target(
-        #[case] state: &str,
-        #[case] gate: Option<&str>,
-        #[case] expected: Urgency,
-        #[case] badge: (Icon, &str),
-    ) {
-        let data = OverviewData {
-            fleet: Fleet::default(),
-            pipelines: Fact::Known(Vec::new()),
-            has_all_namespaces: false,
-        };
+    fn listed(name: &str, scene: &Scene) -> ListedTarget {
+        let snapshot = scene.snapshot();
+        let mut target = snapshot.target.value().cloned().flatten().unwrap();
+        target.value.metadata.name = Some(name.to_owned());
+        let live = Fact::Known(snapshot.live(&AnnotationPrefix::default()));
+        ListedTarget { live, ..ListedTarget::new(target) }
+    }
 
-        let row = TargetRow::new(&data, &member(state, gate), &options());
+    #[test]
+    fn outages_come_first_and_a_version_outside_the_range_is_not_next() {
+        let ready = || Scene::new(TargetReadyReason::Ready);
+        let targets = vec![
+            listed("a", &ready().candidate("v2", Some(Gate::Range))),
+            listed("b", &ready().candidate("v2", Some(Gate::Window))),
+            listed("c", &ready().candidate("v2", Some(Gate::Approval))),
+            listed("d", &Scene::new(TargetReadyReason::RolledBack)),
+            listed("e", &Scene::new(TargetReadyReason::Failed).note(Note::Outage, "words")),
+        ];
+        let fleet = Fleet { targets, ..Fleet::default() };
 
-        assert_eq!(row.urgency, expected);
-        assert_eq!((row.icon, row.state.as_str()), badge);
-        if gate == Some("Range") {
-            assert!(!row.message.contains("v2") && row.next.is_none(), "{}", row.message);
-        }
+        let overview =
+            Overview::new(&OverviewData { fleet, ..OverviewData::default() }, &options());
+
+        let rows = overview.sections.iter().flat_map(|section| {
+            section.rows.iter().map(|row| (section.urgency, &*row.target.name, row.next.as_deref()))
+        });
+        let expected = [
+            (Urgency::TooFewPods, "e", None),
+            (Urgency::NeedsPerson, "d", None),
+            (Urgency::NeedsPerson, "c", Some("v2")),
+            (Urgency::Waiting, "b", Some("v2")),
+            (Urgency::UpToDate, "a", None),
+        ];
+        assert_eq!(rows.collect::<Vec<_>>(), expected);
     }
 }

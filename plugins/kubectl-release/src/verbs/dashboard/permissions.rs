@@ -47,12 +47,37 @@ impl Permissions {
         }
     }
 
+    /// Says which buttons are missing, and why. `has_workload` is false for a pipeline's target.
+    pub(super) fn describe_lack(self, has_workload: bool) -> Option<String> {
+        let mut actions = Vec::new();
+        if has_workload && !self.may_patch_workload {
+            actions.push("hold, resume or deploy");
+        }
+        if has_workload && !self.may_patch_releases {
+            actions.push("approve or reject");
+        }
+        if !self.may_create_rollbacks {
+            actions.push("roll back");
+        }
+        if actions.is_empty() {
+            return None;
+        }
+
+        Some(format!(
+            "Your Kubernetes role does not let you {} here, so the page has no buttons for that. \
+             Such commands need somebody with more rights too.",
+            actions.join(", nor ")
+        ))
+    }
+
     pub(super) fn allow(self, verb: ActionVerb) -> bool {
         match verb {
             ActionVerb::Approve | ActionVerb::ApproveNow | ActionVerb::Reject => {
                 self.may_patch_releases
             }
-            ActionVerb::Hold | ActionVerb::Resume | ActionVerb::Deploy => self.may_patch_workload,
+            ActionVerb::Hold | ActionVerb::Resume | ActionVerb::Allow | ActionVerb::Deploy => {
+                self.may_patch_workload
+            }
             ActionVerb::Rollback => self.may_create_rollbacks,
         }
     }

@@ -3,10 +3,10 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use askama::Template;
+use askama::{Template, filters::escape};
 use axum::{
     Form, Router,
-    extract::{Query, Request, State},
+    extract::{Query, Request, State, rejection::QueryRejection},
     middleware::{self, Next},
     response::{Html, IntoResponse, Redirect, Response, Sse},
     routing::get,
@@ -19,8 +19,9 @@ use tokio::{runtime::Handle, sync::mpsc, task::spawn_blocking};
 use super::{
     Dashboard,
     action::{Action, Confirmation},
+    answers::Answer,
     html::{Frame, render},
-    live_page::LivePage,
+    live_page::{LivePage, report_slow_read},
 };
 use crate::{Error, facts::snapshot::NamespacedName};
 
@@ -42,6 +43,9 @@ const SECURITY_HEADERS: [(HeaderName, &str); 4] = [
 
 type DashboardState = State<Arc<Dashboard>>;
 
+/// The query of an address, which a person may have typed.
+type Parsed<T> = Result<Query<T>, QueryRejection>;
+
 pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
     let router = Router::new()
         .route("/{token}", get(add_slash))
@@ -52,14 +56,14 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> Router {
         .route("/{token}/icon.svg", get(asset("image/svg+xml", ICON)));
 
     let action = if dashboard.args.read_only {
-        let refusal = (StatusCode::FORBIDDEN, "This dashboard was started with --read-only.");
-        get(refusal).post(refusal)
+        get(refuse_action).post(refuse_action)
     } else {
         get(show_plan).post(apply_plan)
     };
 
     router
         .route("/{token}/action", action)
+        .route("/{token}/{page}", get(refuse_unknown_page))
         .layer(middleware::from_fn_with_state(dashboard.clone(), protect))
         .with_state(dashboard)
 }
@@ -106,10 +110,11 @@ struct PageTemplate {
     content: String,
 }
 
-async fn show_page(
-    State(dashboard): DashboardState,
-    Query(PageQuery { target }): Query<PageQuery>,
-) -> Response {
+async fn show_page(State(dashboard): DashboardState, query: Parsed<PageQuery>) -> Response {
+    let target = match query {
+        Ok(Query(PageQuery { target })) => target,
+        Err(rejection) => return refuse_address(&dashboard, &rejection),
+    };
     let live_page = LivePage::open(dashboard.clone(), target.clone()).await;
 
     let title = target.as_ref().map_or_else(|| "Targets".to_owned(), NamespacedName::to_string);
@@ -118,7 +123,7 @@ async fn show_page(
     let html = live_page
         .render_html()
         .and_then(|content| render(&PageTemplate { frame, target, namespace, content }));
-    respond(StatusCode::OK, html)
+    to_answer(StatusCode::OK, html).into_response()
 }
 
 async fn stream_events(
@@ -127,7 +132,10 @@ async fn stream_events(
 ) -> Response {
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
-        let follow = async { LivePage::open(dashboard, target).await.follow(&sender).await };
+        let follow = async {
+            let page = report_slow_read(&sender, LivePage::open(dashboard, target)).await?;
+            page.follow(&sender).await
+        };
         tokio::select! {
             _ = follow => {}
             () = sender.closed() => {}
@@ -140,8 +148,11 @@ async fn stream_events(
     Sse::new(events).into_response()
 }
 
-async fn show_plan(State(dashboard): DashboardState, Query(action): Query<Action>) -> Response {
-    run_action(dashboard, action, None).await
+async fn show_plan(State(dashboard): DashboardState, query: Parsed<Action>) -> Response {
+    match query {
+        Ok(Query(action)) => run_action(dashboard, action, None).await,
+        Err(rejection) => refuse_address(&dashboard, &rejection),
+    }
 }
 
 async fn apply_plan(
@@ -160,23 +171,56 @@ async fn run_action(
     // A verb cannot move between threads. On its own thread, it also finishes all its writes if the
     // person closes the tab.
     let runtime = Handle::current();
-    let task = spawn_blocking(move || runtime.block_on(action.run(&dashboard, confirmation)));
-    match task.await {
-        Ok(page) => match page.next_page() {
-            Some(address) => Redirect::to(&address).into_response(),
-            None => respond(page.status(), render(&page)),
-        },
-        Err(error) => internal_error(&Error::other(format!("run the action: {error}"))),
-    }
+    let task = spawn_blocking(move || {
+        let form = confirmation.as_ref().map(|confirmation| confirmation.form);
+        let act = || {
+            let page = runtime.block_on(action.run(&dashboard, confirmation));
+            to_answer(page.status(), render(&page))
+        };
+        match form {
+            Some(form) => dashboard.answers.answer_once(form, act),
+            None => act(),
+        }
+    });
+
+    let failed = |error| internal_error(&Error::other(format!("run the action: {error}")));
+    task.await.unwrap_or_else(failed).into_response()
 }
 
-fn respond(status: StatusCode, html: Result<String, Error>) -> Response {
+#[derive(Template)]
+#[template(path = "refusal.html")]
+struct RefusalPage<'a> {
+    frame: Frame,
+    why: &'a str,
+}
+
+fn refuse(dashboard: &Dashboard, status: StatusCode, title: &str, why: &str) -> Response {
+    let page = RefusalPage { frame: Frame::new(dashboard, title.to_owned()), why };
+    to_answer(status, render(&page)).into_response()
+}
+
+async fn refuse_action(State(dashboard): DashboardState) -> Response {
+    let why = "This dashboard was started with --read-only.";
+    refuse(&dashboard, StatusCode::FORBIDDEN, "Nothing was done", why)
+}
+
+async fn refuse_unknown_page(State(dashboard): DashboardState) -> Response {
+    let why = "The dashboard has nothing at this address.";
+    refuse(&dashboard, StatusCode::NOT_FOUND, "There is no such page", why)
+}
+
+fn refuse_address(dashboard: &Dashboard, rejection: &QueryRejection) -> Response {
+    refuse(dashboard, StatusCode::BAD_REQUEST, "This address is not valid", &rejection.body_text())
+}
+
+fn to_answer(status: StatusCode, html: Result<String, Error>) -> Answer {
     match html {
-        Ok(html) => (status, Html(html)).into_response(),
+        Ok(html) => (status, Html(html)),
         Err(error) => internal_error(&error),
     }
 }
 
-fn internal_error(error: &Error) -> Response {
-    (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response()
+fn internal_error(error: &Error) -> Answer {
+    let Ok(text) = escape(error, askama::filters::Html);
+    (StatusCode::INTERNAL_SERVER_ERROR, Html(text.to_string()))
 }

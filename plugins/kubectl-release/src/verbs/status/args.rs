@@ -131,7 +131,7 @@ impl StatusArgs {
 /// The state that `--until` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Until {
-    /// The version that should run is running and healthy
+    /// The version that should run is running and healthy, and enough pods are available
     Ready,
     /// The target is on hold, and no rollout is in progress
     Held,

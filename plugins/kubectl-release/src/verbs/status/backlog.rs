@@ -1,7 +1,10 @@
-//! Tells whether a target in a list needs attention. A target can be Ready and still be behind, for
-//! example if 2.0.0 needs an approval. `status --behind` and the dashboard share this rule.
+//! Tells whether a target in a list is behind. It can be Ready and still be behind, for example if
+//! 2.0.0 needs an approval.
 
-use belay_api::target::{Attention, Gate, Note};
+use belay_api::{
+    reasons::TargetReadyReason,
+    target::{Attention, Gate, Note},
+};
 
 use crate::{
     facts::{
@@ -10,19 +13,14 @@ use crate::{
             versions_at_gates,
         },
         snapshot::{ListedTarget, prefix_of},
+        state::URGENT_NOTES,
         summary::TargetSummary,
     },
-    print::Icon,
     verbs::display::DisplayOptions,
 };
 
-/// Whether a version stays at this gate until a person acts.
-pub(crate) fn needs_person(gate: Gate) -> bool {
-    matches!(gate.attention(), Attention::Requested | Attention::Needed)
-}
-
 /// Whether a newer version does not run, or a person must act. A rollout that goes well is neither.
-pub(crate) fn is_behind(
+pub(super) fn is_behind(
     listed: &ListedTarget,
     summary: &TargetSummary,
     options: &DisplayOptions,
@@ -32,26 +30,17 @@ pub(crate) fn is_behind(
     let current = status.current.as_ref().and_then(|current| current.tag.as_ref());
     let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_ref());
 
-    describe_problem(listed, summary).is_some()
+    let is_unknown = matches!(summary.reason, None | Some(TargetReadyReason::Unknown))
+        && !summary.is_in_observe_mode();
+    let mut notes = URGENT_NOTES.into_iter().chain([Note::CrashLoop]);
+
+    summary.is_bad()
+        || is_unknown
+        || has_rollout_problem(summary)
+        || notes.any(|note| note_message(status, note).is_some())
+        || describe_incomplete_first_rollout(listed, summary).is_some()
         || (summary.progressing.is_none() && wanted.is_some() && wanted != current)
         || !newer_versions(listed, options).is_empty()
-}
-
-pub(crate) fn has_bad_state(summary: &TargetSummary) -> bool {
-    matches!(summary.icon(), Icon::Bad | Icon::Warn) || has_rollout_problem(summary)
-}
-
-/// Describes what is wrong with the target itself, whatever newer versions there are.
-pub(crate) fn describe_problem(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
-    const URGENT_NOTES: [Note; 4] =
-        [Note::CrashLoop, Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
-
-    if has_bad_state(summary) {
-        return Some(summary.sentence());
-    }
-    let status = listed.status()?;
-    let urgent_note = URGENT_NOTES.into_iter().find_map(|note| note_message(status, note));
-    describe_incomplete_first_rollout(listed, summary).or(urgent_note.map(str::to_owned))
 }
 
 /// Describes a first rollout that lacks pods. Belay has no Release to judge it by, and no earlier
@@ -75,7 +64,7 @@ pub(super) fn describe_incomplete_first_rollout(
 }
 
 /// Returns the newer versions that do not run. Those that wait for an approval come first.
-pub(crate) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) -> Vec<GatedVersion> {
+pub(super) fn newer_versions(listed: &ListedTarget, options: &DisplayOptions) -> Vec<GatedVersion> {
     let Some(status) = listed.status() else { return Vec::new() };
     let prefix = prefix_of(&listed.target.value, options.prefix_flag.as_ref());
 

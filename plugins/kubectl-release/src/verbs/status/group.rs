@@ -34,15 +34,22 @@ impl TargetView<'_> {
                 Some(outage) => TargetSummary::unknown(&outage.description),
                 None => TargetSummary::from_status(Some(&status)),
             };
+            let assessment = member.assess(&self.snapshot.lease, options.now);
+            let paint = assessment.state.icon().paint();
+            let message = if assessment.state.is_about_pods() {
+                assessment.line
+            } else {
+                describe_member(&status, &summary)
+            };
             let current = status.current.clone().unwrap_or_default();
             let tag = current.tag.unwrap_or_default();
             let kind = status.workload.as_ref().map_or("", |workload| &workload.kind);
             table.push_row([
                 target.name_any().into(),
                 kind.into(),
-                Line::styled(summary.icon().paint(), summary.reason_text.clone()),
+                Line::styled(paint, summary.reason_text.clone()),
                 shorten_image_with_version(&current.image.unwrap_or_default(), &tag).into(),
-                describe_member(&status, &summary).into(),
+                message.into(),
             ]);
             tags.push(tag);
         }

@@ -12,8 +12,8 @@ use jiff::SignedDuration;
 
 use super::view::{TargetView, count_updated_replicas};
 use crate::{
-    facts::age,
-    print::{Icon, Line, Paint},
+    facts::{age, state::State},
+    print::{Line, Paint},
     verbs::{
         display::{DisplayOptions, format_rfc3339},
         hold::HOLD_WITHOUT_TAG,
@@ -34,21 +34,25 @@ impl TargetView<'_> {
             return options.field_with_detail("Target", name, state);
         }
 
-        let reverted = self.reverted();
-        // A target can be Ready after somebody has put an older image back, which is worth a
-        // warning.
-        let icon =
-            if reverted.is_some() && summary.is_ready() { Icon::Warn } else { summary.icon() };
-        let detail = match reverted {
+        let state = self.assess(options.now).state;
+        let icon = state.icon();
+        let detail = match self.reverted() {
             Some(reverted) if summary.is_ready() => reverted.line,
             Some(reverted) => format!("{}  {}", self.describe_state(options), reverted.line),
+            // The time since when it has been Ready would pass for that of the state.
+            None if summary.is_ready() && state != State::Ready => String::new(),
             None => self.describe_state(options),
         };
+        // The word comes from the conditions alone, so it may say less than the state.
+        let says_less = state == State::Outage
+            || (summary.is_ready() && state != State::Ready)
+            || (state.is_about_pods() && !summary.is_bad());
+        let detail = if says_less { format!("{}  {detail}", state.label()) } else { detail };
 
         let mut state =
             Line::styled(icon.paint(), format!("{} {}", summary.reason_text, icon.as_str()));
         if !detail.is_empty() {
-            state = state.plain(format!("  {detail}"));
+            state = state.plain(format!("  {}", detail.trim_end()));
         }
         options.field_with_detail("Target", name, state)
     }

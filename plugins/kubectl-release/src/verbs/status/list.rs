@@ -4,21 +4,18 @@ use std::{collections::BTreeSet, mem};
 
 use belay_api::{
     AnnotationPrefix, NextStep,
-    target::{Gate, Note, ProgressingReason, UpdateStep},
+    target::{Gate, UpdateStep},
 };
-use belay_engine::{
-    advice::{Placeholders, Suggestion},
-    legacy,
-    notes::has_foreign_rollout,
-};
+use belay_engine::advice::{Placeholders, Suggestion};
 use belay_ownership::Identity;
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use super::{
     args::StatusArgs,
     backlog::{
-        describe_incomplete_first_rollout, is_behind, needs_person, newer_versions,
-        observed_update, waiting_version,
+        describe_incomplete_first_rollout, is_behind, newer_versions, observed_update,
+        waiting_version,
     },
     view::recorded_workload,
 };
@@ -27,11 +24,12 @@ use crate::{
     facts::{
         helm::{DeclaredImage, RELEASE_NAME},
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
-        obstacle::{StuckRelease, note_message, why_read_only},
+        obstacle::{StuckRelease, why_read_only},
         snapshot::{Fact, Fleet, ListedTarget, NamespacedName, prefix_of},
+        state::{Assessment, State, needs_person},
         summary::TargetSummary,
     },
-    print::{Icon, Line, Paint, Table, table::Shrink},
+    print::{Line, Paint, Table, table::Shrink},
     verbs::display::{DisplayOptions, skipped_namespace_columns},
 };
 
@@ -63,6 +61,7 @@ pub(super) async fn read(
     prefix: Option<&AnnotationPrefix>,
     fleet: &mut Fleet,
     changed: Option<&BTreeSet<NamespacedName>>,
+    now: Timestamp,
 ) -> Result<(), Error> {
     let scope = cluster.scope(args.all_namespaces);
     let selector = args.selector.as_deref();
@@ -75,7 +74,10 @@ pub(super) async fn read(
     }
 
     if args.output.machine_format().is_none() {
-        cluster.read_serving(fleet, prefix).await;
+        cluster.read_pods_of_unsettled(fleet, prefix, now).await;
+    }
+    if args.output.is_wide() {
+        cluster.read_rollback_causes(fleet).await;
     }
     Ok(())
 }
@@ -106,7 +108,11 @@ pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOpt
         table.fit(columns, SHRINK_STEPS);
     }
 
-    for listed in &fleet.targets {
+    let mut targets: Vec<_> = fleet.targets.iter().collect();
+    targets.sort_by_cached_key(|listed| {
+        listed.assess(&fleet.operators, options.now).state != State::Outage
+    });
+    for listed in targets {
         table.push_row(row_cells(fleet, listed, options).into_iter().skip(hidden_columns));
     }
     table
@@ -128,8 +134,8 @@ fn gate_label(gate: Gate) -> &'static str {
     }
 }
 
-/// Returns a note for each rollout whose pods fail, and for each newer release that needs a person
-/// or that the table has no room for.
+/// Returns a note for each target whose pods fail or are missing, and for each newer release that
+/// needs a person or that the table has no room for.
 pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> Vec<String> {
     let shows_wanted = table.shows("WANTED", options.style);
     let mut notes = Vec::new();
@@ -160,7 +166,8 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
             }
         }
         let first_rollout = describe_incomplete_first_rollout(listed, &summary);
-        if let Some(text) = first_rollout.or_else(|| describe_failing_rollout(listed, &summary)) {
+        let assessment = listed.assess(&fleet.operators, options.now);
+        if let Some(text) = first_rollout.or_else(|| describe_pods(assessment, &summary)) {
             notes.push(format!("{heading} {text}; run: {}", command(NextStep::Why.into())));
         }
         // Without a gate, Belay is unsure which version is next, so none of the above names it.
@@ -173,30 +180,14 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
     notes
 }
 
-/// Describes the pod that keeps a rollout from succeeding, while STATUS says only `Progressing`.
-fn describe_failing_rollout(listed: &ListedTarget, summary: &TargetSummary) -> Option<String> {
-    let status = listed.status()?;
-    let progress = summary.progressing.as_ref()?;
-    // These reasons are about the cluster, and not about the version.
-    let is_about_cluster = matches!(
-        progress.reason,
-        Some(
-            ProgressingReason::Unschedulable
-                | ProgressingReason::QuotaExceeded
-                | ProgressingReason::AdmissionDenied
-        )
-    );
-    let noted = note_message(status, Note::PodProblem);
-    // In Belay's own rollout, the message of `Progressing` describes the same problem.
-    let is_own_rollout =
-        progress.reason == Some(ProgressingReason::Rolling) && !has_foreign_rollout(status);
-    let is_described = (noted.is_some() && is_own_rollout && !progress.message.is_empty())
-        || legacy::is_about_pod(&progress.message);
-
-    let about_a_pod = if is_described { Some(progress.message.as_str()) } else { noted };
-    let problem =
-        about_a_pod.filter(|_| !is_about_cluster).or(note_message(status, Note::CrashLoop))?;
-    Some(format!("{} is failing: {problem}", status.current.as_ref()?.tag.as_ref()?))
+/// Says what is wrong with the pods, which STATUS may not show. That a rollout lacks as many pods
+/// as its strategy permits is no news.
+fn describe_pods(assessment: Assessment, summary: &TargetSummary) -> Option<String> {
+    let is_news = match assessment.state {
+        State::PodsMissing => summary.progressing.is_none() || assessment.has_too_few_pods(),
+        state => state.is_about_pods(),
+    };
+    is_news.then_some(assessment.line)
 }
 
 /// Returns all cells of a target's row, including the wide ones.
@@ -216,7 +207,7 @@ pub(super) fn row_cells(
         live.and_then(|live| live.followed(&status.containers, &prefix).into_iter().next());
     let current = status.current.clone().unwrap_or_default();
     let image = match container {
-        Some(container) => image_cell(container, listed.serving.as_deref()),
+        Some(container) => image_cell(container, listed.details.serving.as_deref()),
         None => shorten_image_with_version(
             &current.image.unwrap_or_default(),
             &current.tag.unwrap_or_default(),
@@ -237,13 +228,15 @@ pub(super) fn row_cells(
         (Some(live), Some(container)) => owner_cell(live, container),
         _ => missing_cell(listed),
     };
+    let assessment = listed.assess(&fleet.operators, options.now);
+    let icon = assessment.state.icon();
     let message = match waiting {
+        _ if assessment.state.is_about_pods() || assessment.state == State::RolledBack => {
+            assessment.line
+        }
         Some(version) if !summary.is_bad() => version.line,
         _ => summary.sentence(),
     };
-
-    let is_failing = describe_failing_rollout(listed, &summary).is_some();
-    let icon = if is_failing { Icon::Bad } else { summary.icon() };
 
     vec![
         target.namespace().unwrap_or_default().into(),

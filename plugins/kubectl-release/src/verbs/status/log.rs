@@ -7,7 +7,7 @@ use super::{
     view::{TargetView, count_updated_replicas},
 };
 use crate::{
-    facts::{obstacle::TroubledPod, summary::TargetSummary},
+    facts::{obstacle::TroubledPod, state::PodCount, summary::TargetSummary},
     print::Line,
     verbs::display::{DisplayOptions, STATUS_WIDTH, format_rfc3339},
 };
@@ -19,16 +19,16 @@ pub(super) struct ChangeLog {
     last_content: Option<String>,
     /// The change of version at the time of the last line, such as `1.9.2 -> 2.0.0`.
     last_change: Option<String>,
-    /// What the wait last lacked of the target's group.
-    group_wait: Option<String>,
+    /// The last note about the target's group.
+    group_note: Option<String>,
 }
 
 impl ChangeLog {
-    /// Says why the wait goes on although the target itself is done, unless that is a repetition.
-    pub(super) fn next_note_on_group(&mut self, wait: Option<&str>) -> Option<String> {
-        let wait = wait.filter(|wait| self.group_wait.as_deref() != Some(wait))?;
-        self.group_wait = Some(wait.to_owned());
-        Some(format!("note: the wait goes on, because {wait}"))
+    /// Says what the wait sees of the rest of the group, unless that is a repetition.
+    pub(super) fn next_note_on_group(&mut self, note: Option<String>) -> Option<String> {
+        let note = note.filter(|note| self.group_note.as_ref() != Some(note))?;
+        self.group_note = Some(note.clone());
+        Some(note)
     }
 
     /// Returns the next line, unless it repeats the previous one.
@@ -61,7 +61,10 @@ impl ChangeLog {
 
         self.last_content = Some(content);
         self.last_change = change;
-        Some(Line::styled(summary.icon().paint(), line.trim_end().to_owned()))
+        Some(Line::styled(
+            view.assess(options.now).state.icon().paint(),
+            line.trim_end().to_owned(),
+        ))
     }
 }
 
@@ -106,6 +109,10 @@ fn describe_state(view: &TargetView<'_>, summary: &TargetSummary) -> String {
     let Some(running) = current.and_then(|current| current.tag.as_ref()) else {
         return String::new();
     };
+    let pods = view.live.as_ref().and_then(PodCount::from_workload);
+    if let Some(pods) = pods.filter(|pods| pods.are_missing()) {
+        return format!("{running} is in place, but {pods}");
+    }
     let has_no_pods =
         view.live.as_ref().is_some_and(|live| live.has_replicas() && live.replicas.wanted == 0);
     let state = if has_no_pods { "is in place; there are no replicas" } else { "runs" };

@@ -101,7 +101,7 @@ async fn show_list(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit,
     let prefix = session.global.annotation_prefix.clone();
 
     let mut fleet = Fleet::default();
-    list::read(&cluster, args, prefix.as_ref(), &mut fleet, None).await?;
+    list::read(&cluster, args, prefix.as_ref(), &mut fleet, None, options.now).await?;
     session.out.print_notes(cluster.check_operators(&mut fleet).await)?;
     // Check this before selecting, because a selector must not turn an outage into success.
     let is_down = fleet.operators.outages().next().is_some();
@@ -241,4 +241,15 @@ fn with_chart(mut target: Value, chart: Option<&DeclaredImage>) -> Value {
 fn raw_target(snapshot: &Snapshot) -> Value {
     let target = snapshot.target.value().and_then(Option::as_ref);
     target.map(|target| target.raw.clone()).unwrap_or_default()
+}
+
+/// The cell STATUS of a target's row, and the first line of its page.
+#[cfg(test)]
+pub(crate) fn state_in_terminal(
+    snapshot: &Snapshot,
+    listed: &ListedTarget,
+    options: &super::display::DisplayOptions,
+) -> [crate::print::Line; 2] {
+    let mut cells = list::row_cells(&Fleet::default(), listed, options);
+    [cells.swap_remove(2), TargetView::new(snapshot, None).header_line(options)]
 }

@@ -1,11 +1,13 @@
 //! `status` of targets that a pipeline deploys.
 
-use kube::ResourceExt as _;
-
 use super::args::StatusArgs;
 use crate::{
     Cluster, Error, Exit, Session,
-    facts::{automation, history::HistoryEntry, pipeline, snapshot::Snapshot},
+    facts::{
+        automation,
+        pipeline::{self, ListedPipeline},
+        snapshot::{NamespacedName, Snapshot},
+    },
     print::{Icon, Line, Table, object},
     verbs::{self, display::skipped_namespace_columns},
 };
@@ -47,19 +49,17 @@ pub(super) async fn read_table(
 
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
     let scope = cluster.scope(args.all_namespaces);
-    let listed = cluster.list_active_pipeline_releases(scope, &prefix).await;
+    let listed = cluster.list_pipelines(scope, &prefix).await;
     if let Err(error) = &listed {
         session
             .out
             .print_note(format!("note: targets of pipelines are unknown: {}", error.message))?;
     }
 
-    for release in listed.into_iter().flatten() {
-        let entry = HistoryEntry::without_rollbacks(&release);
-        let namespace = release.namespace().unwrap_or_default();
-        let target = release.spec.config.target_name;
-        let status = Line::styled(entry.paint(), entry.status);
-        let cells = [namespace.into(), target.into(), status, entry.tag.into(), entry.name.into()];
+    for ListedPipeline { target, active, assessment, .. } in listed.into_iter().flatten() {
+        let status = Line::styled(assessment.state.icon().paint(), active.status);
+        let NamespacedName { namespace, name } = target;
+        let cells = [namespace.into(), name.into(), status, active.tag.into(), active.name.into()];
         table.push_row(cells.into_iter().skip(hidden_columns));
     }
     Ok(table)

@@ -1,13 +1,14 @@
 //! Schedules the reads of a watch: after each change, but no faster than a person can read. If the
 //! API server rejects the watch, it polls instead.
 
-use std::{collections::BTreeSet, mem, time::Duration};
+use std::{collections::BTreeSet, future::ready, mem, time::Duration};
 
-use belay_api::ReleaseTarget;
+use belay_api::{NamedValue as _, ReleaseTarget, annotations::AnnotationKey};
+use belay_engine::workload::WorkloadKind;
 use futures::{FutureExt as _, StreamExt as _, stream::BoxStream};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
-    Api,
+    Api, ResourceExt as _,
     api::DynamicObject,
     runtime::{WatchStreamExt as _, watcher, watcher::Event},
 };
@@ -15,8 +16,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use crate::{
     Cluster,
-    facts::snapshot::{NamespacedName, Snapshot, selector_of},
-    read::api::api_resource,
+    facts::snapshot::{Fleet, NamespacedName, Snapshot, selector_of},
+    read::api::{api_resource, workload_resource},
 };
 
 /// How often ages are updated. [`Rate::poll_seconds`] is counted in these ticks.
@@ -32,6 +33,8 @@ const MAX_CHANGED_TARGETS: usize = 50;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Signal {
     TargetChanged(NamespacedName),
+    /// A followed workload has changed, and perhaps its counts with it.
+    WorkloadChanged(NamespacedName),
     /// Another kind of object has changed.
     Changed,
     /// The watch has begun or begun again, so it may have missed changes.
@@ -43,11 +46,19 @@ pub(crate) enum Signal {
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     targets: BTreeSet<NamespacedName>,
+    workloads: BTreeSet<NamespacedName>,
     pub(crate) has_others: bool,
     is_unknown: bool,
 }
 
 impl Changes {
+    /// Like [`Self::known_targets`], with those of the fleet whose workloads have changed.
+    pub(crate) fn known_targets_in(&self, fleet: &Fleet) -> Option<BTreeSet<NamespacedName>> {
+        let mut targets = self.known_targets()?.clone();
+        targets.extend(fleet.targets_of(&self.workloads));
+        Some(targets)
+    }
+
     /// The targets that have changed, or `None` if everything must be read again.
     pub(crate) fn known_targets(&self) -> Option<&BTreeSet<NamespacedName>> {
         if self.is_unknown { None } else { Some(&self.targets) }
@@ -154,14 +165,15 @@ impl Refresh {
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
             self.record(signal);
         }
-        self.changes.is_unknown |=
-            self.is_polling || self.changes.targets.len() > MAX_CHANGED_TARGETS;
+        self.changes.is_unknown |= self.is_polling
+            || self.changes.targets.len().max(self.changes.workloads.len()) > MAX_CHANGED_TARGETS;
         mem::take(&mut self.changes)
     }
 
     fn record(&mut self, signal: Signal) {
         match signal {
             Signal::TargetChanged(target) => self.changes.targets.extend([target]),
+            Signal::WorkloadChanged(workload) => self.changes.workloads.extend([workload]),
             Signal::Changed => self.changes.has_others = true,
             Signal::Listed => self.changes.is_unknown = true,
             // Changes may go unreported from now on.
@@ -187,6 +199,38 @@ pub(crate) fn watch_changes(
             Err(_) => Signal::WatchFailed,
         })
         .boxed()
+}
+
+/// Watches all that a list shows. The operator reports missing pods only after a minute, so that
+/// includes the workloads.
+pub(crate) fn watch_fleet(
+    cluster: &Cluster,
+    namespace: Option<&str>,
+) -> BoxStream<'static, Signal> {
+    let targets = cluster.api(&api_resource::<ReleaseTarget>(), namespace);
+    let mut streams = vec![watch_changes(targets, watcher::Config::default())];
+
+    for kind in [WorkloadKind::Deployment, WorkloadKind::StatefulSet] {
+        let api = cluster.api(&workload_resource(kind), namespace);
+        let events = watcher(api, watcher::Config::default()).default_backoff();
+        let signals = events.filter_map(|event| {
+            ready(match event {
+                Ok(Event::Apply(workload) | Event::Delete(workload)) => is_followed(&workload)
+                    .then(|| Signal::WorkloadChanged(NamespacedName::from_object(&workload))),
+                Ok(Event::InitDone) => Some(Signal::Listed),
+                Ok(_) => None,
+                Err(_) => Some(Signal::WatchFailed),
+            })
+        });
+        streams.push(signals.boxed());
+    }
+    futures::stream::select_all(streams).boxed()
+}
+
+/// Whether a workload has the annotation `repo`, under any operator's prefix.
+fn is_followed(workload: &DynamicObject) -> bool {
+    let mut names = workload.annotations().keys().filter_map(|key| key.rsplit('/').next());
+    names.any(|name| name == AnnotationKey::Repo.as_str())
 }
 
 /// Watches a target, its workload and its pods.

@@ -56,7 +56,7 @@ fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
         prefix: String::new(),
         name: live.name.clone(),
         kind: live.workload_kind().as_str(),
-        icon: summary.icon(),
+        icon: view.assess(options.now).state.icon(),
         status: summary.reason_text.clone(),
         created: created.map(|time| time.0),
         info: String::new(),

@@ -2,12 +2,14 @@
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::TargetStatus};
 use belay_engine::order::Order;
+use jiff::Timestamp;
 
 use crate::{
     facts::{
         live::{LiveContainer, LiveWorkload},
         obstacle::Reverted,
         snapshot::Snapshot,
+        state::{Assessment, FailingMember},
         summary::TargetSummary,
     },
     print::object,
@@ -34,6 +36,15 @@ impl<'s> TargetView<'s> {
             snapshot,
             prefix,
         }
+    }
+
+    pub(crate) fn assess(&self, now: Timestamp) -> Assessment {
+        self.snapshot.assess(&self.prefix, now)
+    }
+
+    /// Returns the member of its group that is worse off, if one fails.
+    pub(crate) fn failing_member(&self, now: Timestamp) -> Option<FailingMember> {
+        FailingMember::find(self.snapshot, self.assess(now).state, now)
     }
 
     pub(super) fn followed_containers(&self) -> Vec<&LiveContainer> {

@@ -5,6 +5,8 @@
 use std::{mem, time::Duration};
 
 use belay_api::{NextStep, reasons::TargetReadyReason};
+use jiff::Timestamp;
+use kube::ResourceExt as _;
 use tokio::time::Instant;
 
 use super::{
@@ -26,6 +28,7 @@ use crate::{
         diagnosis::Diagnosis,
         obstacle::why_read_only,
         snapshot::{Fact, Outage, Snapshot},
+        state::PodCount,
         summary::TargetSummary,
     },
     print::object,
@@ -68,6 +71,44 @@ async fn complete_for_final_frame(cluster: &Cluster, snapshot: Snapshot) -> Snap
     if complete.target().is_some() { complete } else { snapshot }
 }
 
+/// Returns what a person must do, if a stall or a hold stops the target or another member of its
+/// group. The last of these steps is a command.
+async fn read_steps_for_person(
+    cluster: &Cluster,
+    view: &TargetView<'_>,
+    now: Timestamp,
+) -> Vec<String> {
+    let Snapshot { namespace, name, group, lease, .. } = view.snapshot;
+    let is_stopped = |summary: &TargetSummary| {
+        summary.stalled.is_some() || summary.reason == Some(TargetReadyReason::Held)
+    };
+    let members = group.iter().flat_map(|group| group.members.items());
+    let stopped = members.filter(|member| is_stopped(&TargetSummary::from_status(member.status())));
+    let worst = stopped
+        .map(|member| (member.assess(lease, now).state, member.target.value.name_any()))
+        .min();
+    let name = match worst {
+        Some((state, member)) if !is_stopped(&view.summary) || state < view.assess(now).state => {
+            member
+        }
+        _ if is_stopped(&view.summary) => name.clone(),
+        _ => return Vec::new(),
+    };
+
+    let parts = SnapshotParts { neighbours: false, ..SnapshotParts::ALL };
+    let snapshot = cluster.read_snapshot(namespace, &name, parts).await;
+    let Diagnosis { mut next_steps, .. } = Diagnosis::new(&snapshot, &view.prefix, now);
+    next_steps.retain(|step| !step.suggestion.shows_status());
+    let first_command = next_steps.iter().position(|step| step.suggestion.is_command());
+
+    let shown = next_steps.into_iter().take(first_command.map_or(1, |index| index + 1));
+    let mut steps: Vec<_> = shown.map(|step| step.text).collect();
+    if first_command.is_none() {
+        steps.push(snapshot.command(NextStep::Why));
+    }
+    steps
+}
+
 /// Shows the target after each change, until the wait ends, the time is up or the user interrupts.
 pub(super) async fn run(
     args: &StatusArgs,
@@ -84,6 +125,7 @@ pub(super) async fn run(
         pods: true,
         member_snapshots: args.awaited.is_some(),
         member_pods: true,
+        group: true,
         lease: true,
         ..SnapshotParts::default()
     };
@@ -124,9 +166,23 @@ pub(super) async fn run(
         if has_failed && view.predates_listing(&cluster).await {
             ending = None;
         }
+        let now = session.out.now();
+        let member = view.failing_member(now);
         if deadline == Deadline::Passed && ending.is_none() {
             let diagnosis = view.diagnosis(&args.display_options(session));
-            return Err(timeout_error(args, &view, &diagnosis, awaited.as_ref()));
+            let mut error = timeout_error(args, &view, &diagnosis, awaited.as_ref());
+            error.causes.splice(..0, member.iter().map(ToString::to_string));
+            error.hints.splice(..0, read_steps_for_person(&cluster, &view, now).await);
+            error.hints.dedup();
+            return Err(error);
+        }
+        if let Some(ending) = ending.as_mut().filter(|ending| ending.exit == Exit::Bad) {
+            ending.notes.extend(member.iter().map(|member| format!("note: {member}")));
+            // The final frame shows the target's own steps.
+            if member.is_some() || !matches!(presentation, Presentation::Frames(_)) {
+                let steps = read_steps_for_person(&cluster, &view, now).await;
+                ending.notes.extend(steps.iter().map(|step| format!("hint: {step}")));
+            }
         }
 
         if ending.is_some() && matches!(presentation, Presentation::Frames(_)) {
@@ -141,7 +197,9 @@ pub(super) async fn run(
         }
         if let Presentation::Log(log) = &mut presentation {
             let wait = awaited.as_ref().and_then(AwaitedVersion::describe_wait_for_group);
-            session.out.print_notes(log.next_note_on_group(wait))?;
+            let wait = wait.map(|wait| format!("note: the wait goes on, because {wait}"));
+            let failure = member.map(|member| format!("note: {member}"));
+            session.out.print_notes(log.next_note_on_group(wait.or(failure)))?;
         }
 
         match refresh.next().await {
@@ -262,6 +320,13 @@ fn decide_ending(
     let ending = match awaited {
         None => {
             let exit = exit_code(&view.summary, args.until)?;
+            // The operator reports missing pods only after a minute.
+            let pods = view.live.as_ref().and_then(PodCount::from_workload);
+            let is_ready = exit == Exit::Done && args.until == Some(Until::Ready);
+            if is_ready && pods.is_some_and(PodCount::are_too_few) {
+                return None;
+            }
+
             let why = why_read_only(&view.status).filter(|_| exit == Exit::Bad);
             Ending { exit, notes: why.into_iter().map(str::to_owned).collect() }
         }
@@ -304,7 +369,15 @@ fn timeout_error(
 ) -> Error {
     let Snapshot { namespace, name, .. } = view.snapshot;
     let outage = view.snapshot.outage();
-    let state = if outage.is_some() { "Unknown" } else { &view.summary.reason_text };
+    let pods = view.live.as_ref().and_then(PodCount::from_workload);
+    let too_few = pods.filter(|pods| pods.are_too_few() && view.summary.is_ready());
+    let state = if outage.is_some() {
+        "Unknown"
+    } else if too_few.is_some() {
+        "short of pods"
+    } else {
+        &view.summary.reason_text
+    };
     let seconds = args.timeout.unwrap_or_default().as_secs();
     let running = view.status.current.as_ref().and_then(|current| current.tag.as_ref());
     let message = match (&args.awaited, running) {
@@ -319,7 +392,7 @@ fn timeout_error(
         (None, Some(awaited)) => awaited.describe_wait(view),
         (None, None) => match &diagnosis.cause {
             Some(cause) => cause.sentence(),
-            None => diagnosis.state.sentence(),
+            None => too_few.map_or_else(|| diagnosis.state.sentence(), |pods| pods.to_string()),
         },
     };
     let error = Error::new(ErrorClass::Timeout, message);

@@ -3,14 +3,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use belay_api::ReleaseTarget;
-use kube::runtime::watcher;
 use tokio::time::Instant;
 
 use super::{
     args::StatusArgs,
     empty_list_message, list, note_unreadable,
-    refresh::{Rate, Refresh, Tick, watch_changes},
+    refresh::{Rate, Refresh, Tick, watch_fleet},
     screen::Screen,
 };
 use crate::{
@@ -18,7 +16,6 @@ use crate::{
     cli::output::Format,
     facts::snapshot::{Fleet, ListedTarget, NamespacedName},
     print::object,
-    read::api::api_resource,
     verbs::display::{STATUS_WIDTH, outage_lines},
 };
 
@@ -30,14 +27,13 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
 
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let targets = cluster.api(&api_resource::<ReleaseTarget>(), scope);
-    let signals = watch_changes(targets, watcher::Config::default());
+    let signals = watch_fleet(&cluster, scope);
     let mut refresh = Refresh::new(signals, RATE).with_timeout(args.timeout);
 
     let prefix = session.global.annotation_prefix.clone();
     let mut last_read = Instant::now();
     let mut latest = Fleet::default();
-    list::read(&cluster, args, prefix.as_ref(), &mut latest, None).await?;
+    list::read(&cluster, args, prefix.as_ref(), &mut latest, None, session.out.now()).await?;
     let outage_notes = cluster.check_operators(&mut latest).await;
     printer.print(&latest, outage_notes, scope, args, session)?;
 
@@ -50,9 +46,11 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             Tick::Read => {
                 let changes = refresh.throttle(last_read).await;
                 last_read = Instant::now();
-                let changed = changes.known_targets();
-                if list::read(&cluster, args, prefix.as_ref(), &mut latest, changed).await.is_err()
-                {
+                let changed = changes.known_targets_in(&latest);
+                let now = session.out.now();
+                let read =
+                    list::read(&cluster, args, prefix.as_ref(), &mut latest, changed.as_ref(), now);
+                if read.await.is_err() {
                     // Keep the last output until a read succeeds again.
                     refresh.start_polling();
                 }
@@ -182,7 +180,12 @@ impl ListPrinter {
         let mut options = args.display_options(session);
         // An age would change with time alone, and the row would be printed again.
         options.uses_absolute_time = true;
-        let cells = list::row_cells(fleet, listed, &options);
+        let mut cells = list::row_cells(fleet, listed, &options);
+
+        // The message counts restarts and seconds, and only `-o wide` shows it.
+        if !options.is_wide {
+            cells.pop();
+        }
 
         // The text is only compared, so its cells are joined by a character that none of them has.
         cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")

@@ -1,6 +1,7 @@
 //! The dashboard in headless Chromium.
 
 mod script;
+mod state;
 mod webdriver;
 
 use anyhow::Result;
@@ -21,7 +22,7 @@ async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Res
     let served = Served::start(&bed, &[PATIENT]).await?;
 
     // The list follows the cluster without a reload, and keeps its filter and the focus.
-    browser.send("url", json!({ "url": served.address.as_str() })).await?;
+    browser.open(served.address.as_str()).await?;
     browser.sees(".targets", &["Up to date", "web", "1.0.0"]).await?;
     browser.sees("#connection", &["Live"]).await?;
     browser.press("/web 1.1.0").await?;
@@ -36,6 +37,8 @@ async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Res
     browser.click("Approve").await?;
     browser.sees("#plan", &["web from v1.0.0 to v1.1.0"]).await?;
     browser.click("Approve").await?;
+    browser.sees("#result", &["The version is approved"]).await?;
+    browser.click("Back to web").await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
     bed.wait_for_condition("web", "Ready", "Ready").await?;
     browser.sees("#pods", &["1.1.0", "Running"]).await?;
@@ -45,12 +48,11 @@ async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Res
     browser.sees("#plan", &["replaces 1.1.0 with 1.0.0"]).await?;
     browser.evaluate("document.querySelector('[name=reason]').focus()").await?;
     browser.press(&format!("<b>too slow</b>{ENTER}")).await?;
+    browser.click("Back to web").await?;
     browser.sees("#timeline", &["Rolled back to", "<b>too slow</b>", "approved by"]).await?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
 
-    browser.send("window/rect", json!({ "width": 500, "height": 800 })).await?;
-    let overflows = "document.documentElement.scrollWidth > window.innerWidth";
-    assert_eq!(browser.evaluate(overflows).await?, false);
+    browser.fits_a_phone().await?;
 
     // The browser logs each error of the script, and everything that the security policy blocks.
     assert_eq!(browser.send("se/log", json!({ "type": "browser" })).await?, json!([]));

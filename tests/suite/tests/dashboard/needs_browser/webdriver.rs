@@ -61,11 +61,11 @@ async fn post(client: &Client, url: &str, body: &Value) -> Result<Value> {
 impl Browser {
     pub(super) async fn start(cluster: &Cluster) -> Result<Self> {
         let port = free_port()?;
-        let home = cluster.run().folder().join("browser");
+        let home = cluster.run().folder().join(format!("browser-{port}"));
         std::fs::create_dir_all(&home)?;
         let mut command = Command::new(on_path("chromedriver")?);
         command.arg(format!("--port={port}")).env("HOME", &home);
-        let driver = cluster.run().spawn("chromedriver", command)?;
+        let driver = cluster.run().spawn(&format!("chromedriver-{port}"), command)?;
 
         let mut flags = FLAGS.map(str::to_owned).to_vec();
         flags.push(format!("--user-data-dir={}", home.join("profile").display()));
@@ -89,6 +89,27 @@ impl Browser {
 
     pub(super) async fn send(&self, command: &str, body: Value) -> Result<Value> {
         post(&self.client, &format!("{}/{command}", self.session), &body).await
+    }
+
+    pub(super) async fn open(&self, url: &str) -> Result<()> {
+        self.send("url", json!({ "url": url })).await.map(drop)
+    }
+
+    /// Checks that nothing is off the screen at 320 pixels. A window cannot be that narrow.
+    pub(super) async fn fits_a_phone(&self) -> Result<()> {
+        let emulate = async |command: &str, params: Value| {
+            let command = format!("Emulation.{command}DeviceMetricsOverride");
+            self.send("goog/cdp/execute", json!({ "cmd": command, "params": params })).await
+        };
+        let phone = json!({ "width": 320, "height": 900, "deviceScaleFactor": 1, "mobile": false });
+        emulate("set", phone).await?;
+        let width = self.evaluate("document.documentElement.scrollWidth").await?;
+        emulate("clear", json!({})).await?;
+        ensure!(
+            width.as_u64().is_some_and(|width| width <= 320),
+            "the page is {width} pixels wide"
+        );
+        Ok(())
     }
 
     pub(super) async fn evaluate(&self, expression: &str) -> Result<Value> {

@@ -4,6 +4,7 @@
 #[path = "../../../../../../operator/engine/tests/common/events.rs"]
 mod events;
 mod pods;
+mod views;
 mod world;
 
 use belay_api::{AnnotationPrefix, reasons::BlockedReason, target::StalledReason};
@@ -127,6 +128,8 @@ impl Report {
     }
 
     fn from_snapshot(snapshot: &Snapshot, world: &World) -> Self {
+        views::assert_all_agree(snapshot, world.now());
+
         let prefix = AnnotationPrefix::default();
         let diagnosis = Diagnosis::new(snapshot, &prefix, world.now());
         Self {
@@ -203,6 +206,7 @@ fn check(way: Way, moment: Moment) {
         world.pass(20);
     }
     Report::new(&world).assert_names_cause(way);
+    views::assert_row_begins_with(&world.snapshot(), expected(way).quote, world.now());
 
     // A verdict ends these two moments.
     if matches!(moment, Moment::BelaysRollout | Moment::Bake) {

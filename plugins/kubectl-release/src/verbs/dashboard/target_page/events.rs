@@ -1,7 +1,7 @@
 //! A target's timeline, with a button for each version that it can roll back to.
 
 use belay_api::reasons::HealthyReason;
-use belay_engine::history::reason;
+use belay_engine::{approval::Rejected, history::reason};
 
 use super::{Badge, PageInputs};
 use crate::{
@@ -28,7 +28,8 @@ pub(super) struct TimelineEvent {
     pub(super) by: Option<String>,
     pub(super) note: Option<String>,
     pub(super) link: Option<String>,
-    pub(super) time: Moment,
+    /// A rejection records no time.
+    pub(super) time: Option<Moment>,
     pub(super) button: Option<Button>,
 }
 
@@ -39,9 +40,26 @@ impl PageInputs<'_> {
         matches!(health, Some(HealthyReason::Rolling | HealthyReason::Baking))
     }
 
+    /// The rejections that are in force.
+    fn rejections(&self) -> Vec<TimelineEvent> {
+        let releases = self.snapshot.releases.values();
+        let rejections =
+            releases.flat_map(|release| Rejected::all_from_release(release, &self.prefix));
+        let event = |rejected: Rejected<'_>| TimelineEvent {
+            action: Badge::new(Icon::Warn, "rejected"),
+            version: Some(rejected.tag.to_owned()),
+            by: Some(rejected.by.to_owned()),
+            note: None,
+            link: None,
+            time: None,
+            button: None,
+        };
+        rejections.map(event).collect()
+    }
+
     pub(super) fn events(&self) -> Vec<TimelineEvent> {
         let mut seen_versions = Vec::new();
-        let mut events = Vec::new();
+        let mut events = self.rejections();
         for change in timeline_of(self.snapshot, &self.prefix) {
             // A version gets its button only at its newest event.
             let version = change.version.as_deref();
@@ -54,6 +72,7 @@ impl PageInputs<'_> {
 
             let icon = match icon_of(change.paint()) {
                 _ if is_rolling_out => Icon::Busy,
+                _ if change.until.is_some() => Icon::Idle,
                 // Only the event that brought the running version looks good. Others are history.
                 Icon::Good if !(is_newest && is_running) => Icon::Idle,
                 icon => icon,
@@ -70,6 +89,7 @@ impl PageInputs<'_> {
                 action.push_str(" to");
             }
 
+            let notes: Vec<_> = change.note.iter().cloned().chain(change.describe_end()).collect();
             events.push(TimelineEvent {
                 action: Badge::new(icon, action),
                 by: change
@@ -77,10 +97,10 @@ impl PageInputs<'_> {
                     .as_ref()
                     .map(|by| describe_initiator(by, version.unwrap_or_default())),
                 link: change.url.as_deref().and_then(web_link),
-                time: Moment::new(change.time, self.options),
+                time: Some(Moment::new(change.time, self.options)),
                 button: if is_newest && !is_running { self.rollback_button(version) } else { None },
                 version: change.version,
-                note: change.note,
+                note: (!notes.is_empty()).then(|| notes.join("; ")),
             });
         }
         events

@@ -20,7 +20,6 @@ use super::{
     action::{Action, ActionVerb, Button},
     html::tone,
     permissions::Permissions,
-    words,
 };
 use crate::{
     facts::{
@@ -30,9 +29,10 @@ use crate::{
         explanation::{can_roll_back, lacks_driver},
         last_lines::LastLines,
         live::LiveContainer,
-        pipeline,
+        pipeline::{self, ListedPipeline},
         plan::Destination,
         snapshot::{NamespacedName, Outage, Snapshot},
+        state::State,
     },
     print::Icon,
     verbs::{display::DisplayOptions, status::TargetView},
@@ -44,6 +44,8 @@ pub(super) struct TargetPage {
     target: NamespacedName,
     state: Badge,
     buttons: Vec<Button>,
+    /// Why buttons are missing, if the person lacks a permission.
+    lack_of_rights: Option<String>,
     outages: Vec<Outage>,
     /// What could not be read.
     notices: Vec<String>,
@@ -75,6 +77,12 @@ impl Badge {
     }
 }
 
+impl From<State> for Badge {
+    fn from(state: State) -> Self {
+        Self::new(state.icon(), state.label())
+    }
+}
+
 impl From<&automation::Row> for Badge {
     fn from(row: &automation::Row) -> Self {
         Self::new(row.icon, format!("{}: {}", row.label, row.text))
@@ -92,19 +100,24 @@ struct PageInputs<'a> {
 }
 
 impl TargetPage {
+    /// Without `permissions`, the page has no buttons.
     pub(super) fn new(
         snapshot: &Snapshot,
-        permissions: Permissions,
+        permissions: Option<Permissions>,
         options: &DisplayOptions,
     ) -> Self {
         let prefix = snapshot.prefix(options.prefix_flag.as_ref());
         let view = TargetView::new(snapshot, Some(&prefix));
+        let has_workload = snapshot.workload().is_some() && snapshot.target().is_some();
+        let lack_of_rights = permissions.and_then(|known| known.describe_lack(has_workload));
+        let permissions = permissions.unwrap_or_default();
         let inputs = PageInputs { snapshot, prefix, view, permissions, options };
 
         let mut page = Self {
             target: inputs.target_id(),
-            state: Badge::new(Icon::Idle, "Deployed by a pipeline"),
+            state: State::Unknown.into(),
             buttons: inputs.buttons(),
+            lack_of_rights,
             outages: snapshot.outage().into_iter().cloned().collect(),
             notices: inputs.notices(),
             diagnosis: None,
@@ -122,21 +135,22 @@ impl TargetPage {
         // A target that a pipeline deploys has no ReleaseTarget, and so no diagnosis.
         if snapshot.target().is_none() {
             let rows = pipeline::rows(snapshot, Some(&inputs.prefix));
+            page.remarks.push(Badge::new(Icon::Idle, "A pipeline deploys this target."));
             page.remarks.extend(rows.iter().map(Badge::from));
+            if let Some(listed) = ListedPipeline::from_snapshot(snapshot, &inputs.prefix) {
+                page.state = listed.assessment.state.into();
+            }
             return page;
         }
 
         let diagnosis = Diagnosis::new(snapshot, &inputs.prefix, options.now);
-        let (icon, state) = words::state(&diagnosis.state, snapshot.status());
-        page.state = match snapshot.outage() {
-            Some(_) => Badge::new(Icon::Warn, "Unknown"),
-            None => Badge::new(icon, state),
-        };
-        page.diagnosis = Some(inputs.diagnosis_text(&diagnosis));
+        let assessment = inputs.view.assess(options.now);
+        page.state = assessment.state.into();
+        page.diagnosis = Some(inputs.diagnosis_text(&diagnosis, &assessment));
         page.approval_buttons = inputs.approval_buttons(&diagnosis);
         page.changes.clone_from(&diagnosis.changes);
         page.last_lines = LastLines::find(snapshot, &inputs.prefix, options.now);
-        page.remarks = inputs.remarks(&diagnosis);
+        page.remarks = inputs.remarks(&diagnosis, &assessment);
         page.remarks.extend(automation::rows(snapshot).iter().map(Badge::from));
         page
     }
@@ -169,7 +183,11 @@ impl PageInputs<'_> {
             && self.snapshot.target().is_some()
             && self.view.live.as_ref().is_some_and(|live| !live.is_held(&self.prefix));
         let version = version.map(str::to_owned);
-        Some(Action { verb, target: self.target_id(), version, offers_hold, force: false }.button())
+        let target = self.target_id();
+        Some(
+            Action { verb, target, version, offers_hold, force: false, reason: String::new() }
+                .button(),
+        )
     }
 
     fn rollback_button(&self, version: Option<&str>) -> Option<Button> {

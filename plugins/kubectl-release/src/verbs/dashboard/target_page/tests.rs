@@ -76,19 +76,20 @@ fn html(snapshot: &Snapshot, can_act: bool) -> String {
         may_patch_releases: can_act,
         may_create_rollbacks: can_act,
     };
-    render(&TargetPage::new(snapshot, permissions, &options())).unwrap()
+    render(&TargetPage::new(snapshot, Some(permissions), &options())).unwrap()
 }
 
 /// The heading and the sentences of the diagnosis at the top of a target's page.
 pub(crate) fn diagnosis_on_page(snapshot: &Snapshot, now: jiff::Timestamp) -> String {
-    let permissions = Permissions {
-        may_patch_workload: false,
-        may_patch_releases: false,
-        may_create_rollbacks: false,
-    };
-    let page = TargetPage::new(snapshot, permissions, &DisplayOptions { now, ..options() });
+    let page = TargetPage::new(snapshot, None, &DisplayOptions { now, ..options() });
     let diagnosis = page.diagnosis.unwrap();
     format!("{}: {}", diagnosis.heading.text, diagnosis.sentences.join(" "))
+}
+
+/// The colour and the text of the page's badge, and the colour of the diagnosis below it.
+pub(crate) fn state_on_page(snapshot: &Snapshot, now: jiff::Timestamp) -> [String; 3] {
+    let page = TargetPage::new(snapshot, None, &DisplayOptions { now, ..options() });
+    [page.state.tone.to_owned(), page.state.text, page.diagnosis.unwrap().heading.tone.to_owned()]
 }
 
 #[test]
@@ -108,7 +109,7 @@ fn text_from_the_cluster_stays_text() {
 // The banner has these two buttons too.
 #[case("Approval", true, &["hold", "deploy", "reject", "approve", "reject", "approve"])]
 #[case("Window", true, &["hold", "deploy", "reject", "approve-now"])]
-#[case("Blocked", true, &["hold", "deploy", "resume"])]
+#[case("Blocked", true, &["hold", "deploy", "allow"])]
 #[case("Lower", true, &["hold", "deploy"])]
 #[case("Approval", false, &[])]
 fn the_page_offers_the_actions_that_fit_the_gate(
@@ -123,6 +124,7 @@ fn the_page_offers_the_actions_that_fit_the_gate(
     // That button depends on the history, and not on a gate.
     verbs.retain(|verb| *verb != "rollback");
     assert_eq!(verbs, expected);
+    assert_eq!(html.contains("Your Kubernetes role does not let you"), !can_act);
 }
 
 #[rstest]

@@ -4,7 +4,7 @@ use belay_api::{
     annotations::AnnotationKey,
     target::{CandidateStatus, Gate},
 };
-use belay_engine::history::tag;
+use belay_engine::{approval::Approved, history::tag};
 
 use super::{Badge, PageInputs};
 use crate::{
@@ -12,15 +12,16 @@ use crate::{
         diagnosis::{CauseOrigin, Diagnosis},
         obstacle::{is_block, is_eligible, outside_range},
         plan::running_release,
+        state::{
+            needs_person,
+            words::{describe_gate, why_it_waits},
+        },
     },
     print::Icon,
-    verbs::{
-        dashboard::{
-            action::{ActionVerb, Button},
-            links::VersionLinks,
-            words::{describe_gate, sentence, why_it_waits},
-        },
-        status::backlog::needs_person,
+    verbs::dashboard::{
+        action::{ActionVerb, Button},
+        links::VersionLinks,
+        words::sentence,
     },
 };
 
@@ -84,12 +85,18 @@ impl PageInputs<'_> {
 
     fn version_buttons(&self, candidate: &CandidateStatus) -> Vec<Button> {
         let needs_approval = self.view.annotation(AnnotationKey::Approval).is_some();
+        let is_approved = self.snapshot.releases.values().any(|release| {
+            tag(release) == candidate.tag
+                && Approved::from_release_if_valid(release, &self.prefix).is_some()
+        });
         let verbs: &[ActionVerb] = match candidate.known_gate() {
             Some(Gate::Approval) => &[ActionVerb::Reject, ActionVerb::Approve],
             // A version can be approved during a hold. It then starts when the hold ends.
-            Some(Gate::Hold) if needs_approval => &[ActionVerb::Reject, ActionVerb::Approve],
+            Some(Gate::Hold) if needs_approval && !is_approved => {
+                &[ActionVerb::Reject, ActionVerb::Approve]
+            }
             Some(Gate::Window) => &[ActionVerb::Reject, ActionVerb::ApproveNow],
-            Some(gate) if is_block(gate) => &[ActionVerb::Resume],
+            Some(gate) if is_block(gate) => &[ActionVerb::Allow],
             Some(Gate::Range) => &[ActionVerb::Deploy],
             _ => &[ActionVerb::Reject],
         };

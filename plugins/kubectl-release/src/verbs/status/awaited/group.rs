@@ -192,13 +192,19 @@ impl AwaitedVersion {
         let Some(reading) = &member.reading else { return not_begun };
 
         if !self.runs_on_member(reading, release) {
-            // One member's refusal keeps the whole group where it is. Its other stalls may concern
-            // the version before.
+            // One member's refusal or open breaker keeps the whole group where it is. Its other
+            // stalls may concern the version before.
             let stall = TargetSummary::from_status(Some(reading.status)).stalled;
             let candidate = self.find_candidate(reading.status, release);
             let reason = stall.and_then(|stall| stall.reason);
-            if matches!(reason, Some(StalledReason::ApplyRefused | StalledReason::WriteRefused))
-                && let Some(why) = self.describe_stall(reading.status, candidate, progress)
+            if matches!(
+                reason,
+                Some(
+                    StalledReason::ApplyRefused
+                        | StalledReason::WriteRefused
+                        | StalledReason::BreakerOpen
+                )
+            ) && let Some(why) = self.describe_stall(reading.status, candidate, progress)
             {
                 return Arrival::Failed(why);
             }

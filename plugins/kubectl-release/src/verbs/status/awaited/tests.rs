@@ -158,6 +158,11 @@ fn has_arrived(arrival: &Arrival) -> Option<bool> {
     "1.0.0 Ready 1.1.0:WaitingForGroup | worker 1.0.0 Held 1.1.0:Hold",
     Some(false)
 )]
+#[case::a_member_needs_a_person(
+    "1.1.0",
+    "1.0.0 Ready 1.1.0:WaitingForGroup | worker 1.0.0 Stalled:BreakerOpen 1.1.0",
+    Some(false)
+)]
 #[case::retried_on_a_member(
     "1.1.0",
     "1.1.0 Ready | worker 1.1.0 Ready 1.1.0:Lower 1.1.0:!",

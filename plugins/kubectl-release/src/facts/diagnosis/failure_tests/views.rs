@@ -1,0 +1,64 @@
+//! Checks that every list and page shows the same state.
+
+use belay_api::AnnotationPrefix;
+use jiff::Timestamp;
+
+use crate::{
+    facts::{
+        chain::Chain,
+        diagnosis::{Diagnosis, describe_pod_cause},
+        snapshot::{Fact, ListedTarget, Snapshot},
+        state::{PodCount, State},
+    },
+    print::{Icon, Style},
+    verbs::{
+        dashboard::{options, state_in_list, state_on_page},
+        display::DisplayOptions,
+        status::state_in_terminal,
+    },
+};
+
+/// The lists get no pods, as beyond their first targets. Their state must be the same.
+#[track_caller]
+pub(super) fn assert_all_agree(snapshot: &Snapshot, now: Timestamp) {
+    let prefix = AnnotationPrefix::default();
+    let target = snapshot.target.value().cloned().flatten().unwrap();
+    let listed =
+        ListedTarget { live: Fact::Known(snapshot.live(&prefix)), ..ListedTarget::new(target) };
+
+    let why = Chain::new(snapshot, &prefix, &Diagnosis::new(snapshot, &prefix, now), now);
+    let state = why.assessment.state;
+    let [tone_in_list, badge_in_list, _] = state_in_list(&listed, now);
+    let [tone_on_page, badge_on_page, tone_of_diagnosis] = state_on_page(snapshot, now);
+    assert_eq!([&badge_in_list, &badge_on_page], [state.label(); 2]);
+    assert_eq!([&tone_on_page, &tone_of_diagnosis], [&tone_in_list; 2]);
+
+    let style = Style { uses_colour: true, ..Style::default() };
+    let [cell, header] = state_in_terminal(snapshot, &listed, &DisplayOptions { now, ..options() });
+    let word = cell.plain_text(style);
+    let painted = |text: &str| style.paint(state.icon().paint(), text);
+    assert_eq!(cell.render(style), painted(&word));
+    let expected = painted(&format!("{word} {}", state.icon().as_str()));
+    assert!(header.render(style).contains(&expected), "{header:?}");
+
+    if why.assessment.pods.is_some_and(PodCount::are_missing) {
+        assert!(matches!(state.icon(), Icon::Warn | Icon::Bad), "{state:?}");
+        assert!(["warn", "bad"].contains(&tone_in_list.as_str()), "{tone_in_list}");
+    }
+    assert!(state == State::Ready || !why.title.contains("up to date"), "{}", why.title);
+}
+
+/// A row of the dashboard has only a few lines, so the cause must come first.
+#[track_caller]
+pub(super) fn assert_row_begins_with(snapshot: &Snapshot, quote: &str, now: Timestamp) {
+    let prefix = AnnotationPrefix::default();
+    let target = snapshot.target.value().cloned().flatten().unwrap();
+    let mut listed = ListedTarget::new(target);
+    listed.live = Fact::Known(snapshot.live(&prefix));
+    listed.details.pod_cause = describe_pod_cause(snapshot, &prefix, now);
+
+    let [_, _, message] = state_in_list(&listed, now);
+    let cause = listed.details.pod_cause.unwrap_or_default().to_lowercase();
+    assert!(cause.contains(&quote.to_lowercase()), "{cause}");
+    assert!(message.to_lowercase().starts_with(&cause), "{message}");
+}

@@ -1,0 +1,116 @@
+//! What the state of a target is worked out from, whether it was read alone or in a list.
+
+use std::fmt;
+
+use belay_api::{AnnotationPrefix, target::TargetStatus};
+use belay_engine::workload::WorkloadKind;
+use jiff::Timestamp;
+
+use super::{Assessment, assess};
+use crate::facts::{
+    diagnosis::describe_pod_cause,
+    history::rollback_cause,
+    live::LiveWorkload,
+    snapshot::{ListedTarget, Operators, Outage, Snapshot, UnknownReason},
+};
+
+pub struct Readings<'a> {
+    pub name: &'a str,
+    pub status: Option<&'a TargetStatus>,
+    /// The workload, or `None` if it does not exist.
+    pub workload: Result<Option<&'a LiveWorkload>, &'a UnknownReason>,
+    /// Set if the Lease shows that no operator runs.
+    pub operator_outage: Option<&'a Outage>,
+    /// What is wrong with the pods, if they were read.
+    pub pod_cause: Option<&'a str>,
+    /// Why the last update was rolled back, if the Releases were read.
+    pub rollback_cause: Option<&'a str>,
+}
+
+impl Readings<'_> {
+    pub(super) fn pod_count(&self) -> Option<PodCount> {
+        PodCount::from_workload(self.workload.ok()??)
+    }
+
+    pub(super) fn why_pods_are_unknown(&self) -> Option<&str> {
+        let recorded = self.status.and_then(|status| status.workload.as_ref());
+        let is_cron_job =
+            recorded.is_some_and(|workload| workload.kind == WorkloadKind::CronJob.as_str());
+        match self.workload {
+            Ok(Some(_)) => None,
+            Ok(None) => Some("the workload does not exist"),
+            Err(_) if is_cron_job => None,
+            Err(why) => Some(why.describe()),
+        }
+    }
+}
+
+/// How many pods a workload has, and how many it should have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PodCount {
+    pub available: i64,
+    pub wanted: i64,
+    max_unavailable: i64,
+}
+
+impl PodCount {
+    /// Returns `None` for a CronJob.
+    pub fn from_workload(live: &LiveWorkload) -> Option<Self> {
+        let replicas = live.has_replicas().then_some(live.replicas)?;
+        Some(Self {
+            available: replicas.available,
+            wanted: replicas.wanted,
+            max_unavailable: replicas.max_unavailable,
+        })
+    }
+
+    pub fn are_missing(self) -> bool {
+        self.available < self.wanted
+    }
+
+    /// Whether none is available, or more are missing than `maxUnavailable` permits.
+    pub fn are_too_few(self) -> bool {
+        self.are_missing() && self.available < (self.wanted - self.max_unavailable).max(1)
+    }
+}
+
+impl fmt::Display for PodCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.available {
+            0 => write!(f, "no pod is available"),
+            1 => write!(f, "1 of {} pods is available", self.wanted),
+            available => write!(f, "{available} of {} pods are available", self.wanted),
+        }
+    }
+}
+
+impl Snapshot {
+    pub fn assess(&self, prefix: &AnnotationPrefix, now: Timestamp) -> Assessment {
+        let live = self.live(prefix);
+        let pod_cause = describe_pod_cause(self, prefix, now);
+        let rollback_cause = rollback_cause(self);
+        let readings = Readings {
+            name: &self.name,
+            status: self.status(),
+            workload: self.workload.as_result().map(|_| live.as_ref()),
+            operator_outage: self.outage(),
+            pod_cause: pod_cause.as_deref(),
+            rollback_cause: rollback_cause.as_deref(),
+        };
+        assess(&readings, now)
+    }
+}
+
+impl ListedTarget {
+    pub fn assess(&self, operators: &Operators, now: Timestamp) -> Assessment {
+        let readings = Readings {
+            name: self.target.value.metadata.name.as_deref().unwrap_or_default(),
+            status: self.status(),
+            workload: self.live.as_result().map(Option::as_ref),
+            operator_outage: operators.outage(self.status()),
+            pod_cause: self.details.pod_cause.as_deref(),
+            rollback_cause: self.details.rollback_cause.as_deref(),
+        };
+        assess(&readings, now)
+    }
+}

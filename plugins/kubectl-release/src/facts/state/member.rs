@@ -1,0 +1,43 @@
+//! Finds the worst member of a group. A release may break only the worker, while people and CI jobs
+//! ask about the web server.
+
+use std::fmt;
+
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+
+use super::{Assessment, State};
+use crate::{facts::snapshot::Snapshot, print::Icon};
+
+/// Another member that is red, and worse off than the target itself.
+#[derive(Debug, Clone)]
+pub struct FailingMember {
+    pub name: String,
+    pub assessment: Assessment,
+}
+
+impl FailingMember {
+    /// `own` is the state of the snapshot's target.
+    pub fn find(snapshot: &Snapshot, own: State, now: Timestamp) -> Option<Self> {
+        let members = snapshot.group.as_ref()?.members.items().iter().map(|member| Self {
+            name: member.target.value.name_any(),
+            assessment: member.assess(&snapshot.lease, now),
+        });
+        let others = members.filter(|member| member.name != snapshot.name);
+        let worst = others.min_by_key(|member| member.assessment.state)?;
+
+        let state = worst.assessment.state;
+        (state.icon() == Icon::Bad && state < own).then_some(worst)
+    }
+
+    /// Names it, without the cause.
+    pub fn headline(&self) -> String {
+        format!("{}, a member of its group, {}", self.name, self.assessment.state.predicate())
+    }
+}
+
+impl fmt::Display for FailingMember {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.headline(), self.assessment.line)
+    }
+}

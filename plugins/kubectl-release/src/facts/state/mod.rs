@@ -1,0 +1,259 @@
+//! Says how a target is doing. Every list and page shows this answer, so none contradicts another.
+//!
+//! **Green means that every wanted pod is available, and that no version within the range waits.**
+//!
+//! The state depends only on what a list reads of every target: its status, its workload's counts
+//! and its operator's Lease. Pods and Releases, where they were read, make the line more exact.
+//! What scripts read, such as the column STATUS and the exit codes, is in `summary`.
+
+mod evidence;
+mod member;
+#[cfg(test)]
+mod tests;
+pub mod words;
+
+use belay_api::{
+    reasons::TargetReadyReason,
+    target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus},
+};
+use jiff::Timestamp;
+
+use self::words::{describe_conditions, describe_waiting_version};
+pub use self::{
+    evidence::{PodCount, Readings},
+    member::FailingMember,
+};
+use super::{
+    obstacle::{Reverted, has_rollout_problem, is_block, is_eligible, note_message},
+    summary::TargetSummary,
+};
+use crate::print::Icon;
+
+/// The notes that need a person although the pods serve.
+pub const URGENT_NOTES: [Note; 3] = [Note::NextReleaseUnclear, Note::Withdrawn, Note::PauseOverdue];
+
+/// The states, worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    Outage,
+    /// The operator has noted that pods fail.
+    Failing,
+    Stalled,
+    RolledBack,
+    Unknown,
+    NeedsAttention,
+    NeedsApproval,
+    /// The operator has noted no fault. An autoscaler may only be waking the workload.
+    PodsMissing,
+    Progressing,
+    Held,
+    Observed,
+    Waiting,
+    Ready,
+}
+
+impl State {
+    pub const fn icon(self) -> Icon {
+        match self {
+            Self::Outage | Self::Failing | Self::Stalled | Self::RolledBack => Icon::Bad,
+            Self::Unknown | Self::NeedsAttention | Self::NeedsApproval | Self::PodsMissing => {
+                Icon::Warn
+            }
+            Self::Progressing => Icon::Busy,
+            Self::Held | Self::Observed | Self::Waiting => Icon::Idle,
+            Self::Ready => Icon::Good,
+        }
+    }
+
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Outage => "Outage",
+            Self::Failing => "Failing",
+            Self::Stalled => "Stalled",
+            Self::RolledBack => "Rolled back",
+            Self::Unknown => "Unknown",
+            Self::NeedsAttention => "Needs attention",
+            Self::NeedsApproval => "Needs approval",
+            Self::PodsMissing => "Pods missing",
+            Self::Progressing => "Progressing",
+            Self::Held => "Held",
+            Self::Observed => "Observed",
+            Self::Waiting => "Waiting",
+            Self::Ready => "Ready",
+        }
+    }
+
+    /// Completes a sentence that begins with the target's name.
+    pub const fn predicate(self) -> &'static str {
+        match self {
+            Self::Outage => "has an outage",
+            Self::Failing => "is failing",
+            Self::Stalled => "is stalled",
+            Self::RolledBack => "was rolled back",
+            Self::Unknown => "is in an unknown state",
+            Self::NeedsAttention => "needs attention",
+            Self::NeedsApproval => "needs an approval",
+            Self::PodsMissing => "lacks pods",
+            Self::Progressing => "is being updated",
+            Self::Held => "is on hold",
+            Self::Observed => "is only observed",
+            Self::Waiting => "waits for a newer version",
+            Self::Ready => "is up to date",
+        }
+    }
+
+    pub const fn is_about_pods(self) -> bool {
+        matches!(self, Self::Outage | Self::Failing | Self::PodsMissing)
+    }
+}
+
+/// How a target is doing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Assessment {
+    pub state: State,
+    /// Begins with the cause. It is empty if the state is `Ready`.
+    pub line: String,
+    /// `None` if the workload has no replicas to count, or could not be read.
+    pub pods: Option<PodCount>,
+}
+
+impl Assessment {
+    /// Whether the workload may be down. Such targets come first in a list.
+    pub fn has_too_few_pods(&self) -> bool {
+        self.state == State::Outage || self.pods.is_some_and(PodCount::are_too_few)
+    }
+}
+
+/// Works out how a target is doing.
+pub fn assess(readings: &Readings<'_>, now: Timestamp) -> Assessment {
+    let no_status = TargetStatus::default();
+    let status = readings.status.unwrap_or(&no_status);
+    let summary = TargetSummary::from_status(readings.status);
+    let pods = readings.pod_count();
+    let missing = pods.filter(|pods| pods.are_missing());
+    let seen_cause = readings.pod_cause.map(str::to_owned);
+    let shortage = missing.map(|pods| seen_cause.clone().unwrap_or_else(|| pods.to_string()));
+
+    // Without an operator, the status and its notes may be old.
+    if let Some(outage) = readings.operator_outage {
+        let line = join(shortage, &outage.description);
+        return Assessment { state: State::Unknown, line, pods };
+    }
+
+    let (state, text) = state_of_updates(readings, status, &summary, now);
+    if let Some(failing) = noted_failure(status, &summary) {
+        let notes = [Note::PodProblem, Note::CrashLoop, Note::Outage];
+        let noted = notes.into_iter().find_map(|note| note_message(status, note));
+        // The operator's own message quotes its note, so that would be said twice.
+        let rest = if noted.is_some_and(|noted| text.contains(noted)) { "" } else { &text };
+        let line = join(seen_cause.or(noted.map(str::to_owned)), rest);
+        return Assessment { state: failing, line, pods };
+    }
+
+    let state = match missing {
+        Some(pods) if pods.are_too_few() && state > State::Unknown => State::PodsMissing,
+        Some(_) => state.min(State::PodsMissing),
+        None => state,
+    };
+    Assessment { state, line: join(shortage, &text), pods }
+}
+
+fn join(cause: Option<String>, rest: &str) -> String {
+    match cause {
+        Some(cause) if rest.is_empty() => cause,
+        Some(cause) => format!("{cause}; {rest}"),
+        None => rest.to_owned(),
+    }
+}
+
+fn noted_failure(status: &TargetStatus, summary: &TargetSummary) -> Option<State> {
+    use ProgressingReason::{AdmissionDenied, ImagePullFailed, QuotaExceeded, Unschedulable};
+
+    let has_note = |note| note_message(status, note).is_some();
+    if has_note(Note::Outage) {
+        return Some(State::Outage);
+    }
+
+    let progress = summary.progressing.as_ref().and_then(|progress| progress.reason);
+    let has_fault = has_note(Note::PodProblem)
+        || has_note(Note::CrashLoop)
+        || summary.reason == Some(TargetReadyReason::Failed)
+        || matches!(
+            progress,
+            Some(ImagePullFailed | Unschedulable | QuotaExceeded | AdmissionDenied)
+        );
+    has_fault.then_some(State::Failing)
+}
+
+/// The state and the line that the target would have if its pods were well.
+fn state_of_updates(
+    readings: &Readings<'_>,
+    status: &TargetStatus,
+    summary: &TargetSummary,
+    now: Timestamp,
+) -> (State, String) {
+    let conditions = describe_conditions(summary);
+    let waiting: Vec<_> = status.candidates.iter().filter(|next| is_eligible(next)).collect();
+    let describe = |candidate: &CandidateStatus| describe_waiting_version(status, candidate, now);
+    let find_at = |is_gate: fn(Gate) -> bool| {
+        waiting.iter().copied().find(|candidate| candidate.known_gate().is_some_and(is_gate))
+    };
+
+    match summary.reason {
+        Some(TargetReadyReason::Stalled) => return (State::Stalled, conditions),
+        Some(TargetReadyReason::Failed) => return (State::Failing, conditions),
+        Some(TargetReadyReason::RolledBack) => {
+            // The message of `RolledBack` says only what runs. The blocked version says why.
+            let why = readings.rollback_cause.map(str::to_owned);
+            let why = why.or_else(|| find_at(is_block).map(describe)).unwrap_or(conditions);
+            let next = find_at(asks_for_person).map(describe).unwrap_or_default();
+            return (State::RolledBack, join(Some(why), &next));
+        }
+        None if summary.is_in_observe_mode() => {}
+        Some(TargetReadyReason::Unknown) | None => return (State::Unknown, conditions),
+        Some(_) => {}
+    }
+
+    if has_rollout_problem(summary) {
+        return (State::NeedsAttention, conditions);
+    }
+    if let Some(note) = URGENT_NOTES.into_iter().find_map(|note| note_message(status, note)) {
+        return (State::NeedsAttention, note.to_owned());
+    }
+    if let Some(candidate) = find_at(asks_for_person) {
+        let is_approval = candidate.known_gate() == Some(Gate::Approval);
+        let state = if is_approval { State::NeedsApproval } else { State::NeedsAttention };
+        return (state, describe(candidate));
+    }
+    if summary.progressing.is_some() || summary.reason == Some(TargetReadyReason::Progressing) {
+        return (State::Progressing, conditions);
+    }
+    if summary.reason == Some(TargetReadyReason::Held) {
+        return (State::Held, waiting.first().copied().map_or(conditions, describe));
+    }
+    if summary.is_in_observe_mode() {
+        return (State::Observed, conditions);
+    }
+
+    if let Some(reverted) = Reverted::from_status(readings.name, status) {
+        return (State::NeedsAttention, reverted.line);
+    }
+    if let Some(candidate) = waiting.first() {
+        return (State::Waiting, describe(candidate));
+    }
+    match readings.why_pods_are_unknown() {
+        Some(why) => (State::Unknown, format!("its pods could not be counted: {why}")),
+        None => (State::Ready, String::new()),
+    }
+}
+
+/// A blocked version asks nothing of a person. Either somebody wanted the block, or the target's
+/// state already shows the failure.
+fn asks_for_person(gate: Gate) -> bool {
+    needs_person(gate) && !is_block(gate)
+}
+
+/// Whether a version stays at this gate until a person acts.
+pub fn needs_person(gate: Gate) -> bool {
+    matches!(gate.attention(), Attention::Requested | Attention::Needed)
+}
