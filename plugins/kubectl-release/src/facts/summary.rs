@@ -114,9 +114,17 @@ impl TargetSummary {
         matches!(self.reason, Some(Stalled | Failed | RolledBack))
     }
 
+    /// Whether the target is stalled only until the API server answers a write again.
+    pub fn has_failing_write(&self) -> bool {
+        self.stalled.as_ref().is_some_and(|stall| stall.reason == Some(StalledReason::WriteFailed))
+    }
+
     /// Whether nothing more will happen without a change from outside, so that a watch can end. A
     /// hold does not stop a rollout in progress.
     pub fn is_final(&self) -> bool {
+        if self.has_failing_write() {
+            return false;
+        }
         let is_held = self.reason == Some(TargetReadyReason::Held);
         self.is_ready() || self.is_bad() || (is_held && self.progressing.is_none())
     }
@@ -196,6 +204,14 @@ mod tests {
         "Progressing", false, false
     )]
     #[case::stalled(json!([["Ready", "False", "Stalled"]]), "Stalled", true, true)]
+    #[case::a_write_is_refused(
+        json!([["Ready", "False", "Stalled"], ["Stalled", "True", "WriteRefused"]]),
+        "Stalled", true, true
+    )]
+    #[case::a_write_fails(
+        json!([["Ready", "False", "Stalled"], ["Stalled", "True", "WriteFailed"]]),
+        "Stalled", true, false
+    )]
     #[case::failed(json!([["Ready", "False", "Failed"]]), "Failed", true, true)]
     #[case::back(json!([["Ready", "True", "RolledBack"]]), "RolledBack", true, true)]
     #[case::held(json!([["Ready", "Unknown", "Held"]]), "Held", false, true)]

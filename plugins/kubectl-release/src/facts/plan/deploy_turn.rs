@@ -89,8 +89,9 @@ impl Members<'_> {
             |member: &&Snapshot| self.live(member).is_some_and(|live| live.has_replicas());
         let is_stopped = |member: &Snapshot| {
             let is_held = self.live(member).is_some_and(|live| live.is_held(self.prefix));
+            let summary = TargetSummary::from_status(member.status());
             (is_held && accepted.hold.is_none())
-                || TargetSummary::from_status(member.status()).stalled.is_some()
+                || (summary.stalled.is_some() && !summary.has_failing_write())
         };
 
         behind.iter().any(has_pods)
