@@ -43,7 +43,10 @@ impl Operator {
             // The other operator's Lease is not watched, so no event reports that it has expired.
             self.queue.enqueue_after(key, LEASE_CHECK_INTERVAL);
         }
-        self.watch_pods(key, snapshot, plan.watches_pods);
+        // A step may rest on the pods, as a verdict does. If it fails, they are needed again.
+        if plan.watches_pods || plan.step.is_none() {
+            self.watch_pods(key, snapshot, plan.watches_pods);
+        }
 
         for lookup in &plan.lookups {
             match lookup {
