@@ -2,6 +2,7 @@
 
 use belay_engine::{
     deploy::{DeployRequest, RefusalKind},
+    history::is_refused,
     hold::HoldRecord,
     plan::foresee_deploy,
 };
@@ -115,6 +116,35 @@ pub(crate) fn group() -> Namespace {
     shop.annotate("range", Some("^1"));
     shop.is_crashing = true;
     shop
+}
+
+#[rstest]
+fn a_signed_fix_does_not_wait_behind_an_unsigned_way_back(
+    #[values(alone(), group())] mut shop: Namespace,
+    #[values(false, true)] is_named: bool,
+) {
+    shop.members[0].crashing.insert(image("1.0.1"));
+    for member in &mut shop.members {
+        member.unsigned.insert(image("1.0.0"));
+    }
+    shop.publish("1.0.1");
+    shop.migrate(true).unwrap();
+    shop.work(900).unwrap();
+    assert!(shop.members[0].rollbacks().iter().any(is_refused));
+
+    let fix = if is_named { "1.0.2-rc.1" } else { "1.0.2" };
+    if is_named {
+        shop.push_image(fix);
+        shop.deploy(0, fix, PLAIN);
+    } else {
+        shop.publish(fix);
+    }
+    shop.migrate(true).unwrap();
+    shop.work(60).unwrap();
+    assert!(shop.members[0].runs(fix));
+
+    shop.lift_refusals();
+    assert_eq!(shop.outcome(), fix);
 }
 
 #[rstest]

@@ -186,7 +186,7 @@ fn a_newer_version_replaces_it() {
 
 #[rstest]
 #[case::a_gate(|case: &mut Case| case.annotate(AnnotationKey::Hold, "true"), Some(Gate::Hold), "1.0.0")]
-#[case::its_dry_run(|case: &mut Case| _ = case.unsigned.insert(image("1.1.1")), None, "1.0.0")]
+#[case::its_dry_run(|case: &mut Case| _ = case.unsigned.insert(image("1.1.1")), None, "1.1.1")]
 fn a_newer_version_that_cannot_start_does_not(
     #[case] stop: fn(&mut Case),
     #[case] gate: Option<Gate>,

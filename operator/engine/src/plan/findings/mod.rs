@@ -16,7 +16,7 @@ use belay_api::{
     NamedValue as _, Release,
     gates::WaitReason,
     limits,
-    target::{EventReason, Gate, Note, ProgressingReason, Revert},
+    target::{EventReason, Gate, Note, ProgressingReason, Revert, UpdateStep},
 };
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -126,7 +126,16 @@ impl Findings {
         }
 
         // `Stall` and `Progress` list their variants by precedence, so the minimum is shown.
-        let stall = self.stalls.into_iter().min_by_key(|(stall, _)| *stall);
+        self.stalls.sort_by_key(|(stall, _)| *stall);
+        let mut stalls = self.stalls.into_iter();
+        let mut stall = stalls.next();
+        // People who publish a fix must learn why that cannot replace the refused Rollback.
+        if let Some((Stall::RollbackRefused, message)) = &mut stall
+            && let Some((next, why)) = stalls.next()
+            && next.reason().step() < UpdateStep::Rollout
+        {
+            message.cause = format!("{}; no update can replace it: {why}", message.cause);
+        }
         let withdrawn = self.conclusions.notes.get(Note::Withdrawn.as_str());
         self.conclusions.plan.messages = StatusMessages {
             stall: stall.as_ref().map(|(_, message)| message.clone()),
