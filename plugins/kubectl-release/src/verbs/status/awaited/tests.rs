@@ -126,6 +126,8 @@ fn has_arrived(arrival: &Arrival) -> Option<bool> {
 )]
 #[case::fails("1.1.0", "1.1.0 Progressing:Rolling, 1.0.0 Progressing:RollingBack", Some(false))]
 #[case::fails_and_stays("1.1.0", "1.1.0 Progressing:Rolling, 1.1.0 Stalled:Broken", Some(false))]
+#[case::a_write_is_refused("1.1.0", "1.0.0 Stalled:WriteRefused 1.1.0", Some(false))]
+#[case::a_write_fails("1.1.0", "1.0.0 Stalled:WriteFailed 1.1.0, =, 1.1.0 Ready", Some(true))]
 #[case::blocked_before("1.1.0", "1.0.0 RolledBack 1.1.0:Blocked", Some(false))]
 #[case::outranked("1.1.0", "1.0.0 Ready, 1.0.0 Ready 1.2.0 1.1.0:Outranked", Some(false))]
 #[case::passed("1.1.0", "1.2.0 Ready", Some(false))]
