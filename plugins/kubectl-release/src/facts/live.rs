@@ -384,6 +384,7 @@ mod tests {
             },
             "spec": {
                 "replicas": 4,
+                "strategy": {"rollingUpdate": {"maxUnavailable": "25%", "maxSurge": "25%"}},
                 "template": {"spec": {
                     "initContainers": [{"name": "setup", "image": "acme/setup:1"}],
                     "containers": [

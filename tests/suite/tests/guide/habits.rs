@@ -8,7 +8,10 @@ use rstest::rstest;
 
 use super::stories::read;
 
+/// The test's copy of the chart gets a token, because Belay asks GitHub only every few minutes
+/// without one.
 const INSTALLATION: &str = r#"```console
+$ sed -i "s/^  token: \"\"/  token: $GITHUB_TOKEN/" "$CHART/values.yaml"
 $ helm upgrade --install belay "$CHART" -n belay-system --create-namespace --wait
 ```"#;
 
