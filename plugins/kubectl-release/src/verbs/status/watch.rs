@@ -177,7 +177,8 @@ pub(super) async fn run(
             return Err(error);
         }
         if let Some(ending) = ending.as_mut().filter(|ending| ending.exit == Exit::Bad) {
-            ending.notes.extend(member.iter().map(|member| format!("note: {member}")));
+            // The verdict comes after it, because people read the end of a job's log.
+            ending.notes.splice(..0, member.iter().map(|member| format!("note: {member}")));
             // The final frame shows the target's own steps.
             if member.is_some() || !matches!(presentation, Presentation::Frames(_)) {
                 let steps = read_steps_for_person(&cluster, &view, now).await;
