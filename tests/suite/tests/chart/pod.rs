@@ -316,6 +316,10 @@ async fn the_name_is_one_everywhere(
     let wide_hook = format!("{NAMESPACE}:{name}:release-pauses");
     let known = |found: &&&str| **found != hook && **found != wide_hook;
     ensure!(hooks.len() == 10 && !hooks.iter().any(|found| known(&found)), "{hooks:?}");
+    // The name of an admission policy may have no colon.
+    let (policies, names): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|found| found.starts_with(&format!("{NAMESPACE}.{name}.")));
+    ensure!(policies.len() == 6, "{policies:?}");
     let wide = format!("{NAMESPACE}:{name}");
     let account = name;
     let role = name;

@@ -163,7 +163,9 @@ fn deployment() -> Value {
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {
             "name": WEB, "labels": { "app": WEB },
-            "annotations": { "belay.dev/old": "1", "team.example/owner": "shop" },
+            "annotations": {
+                "belay.dev/repo": "acme/web", "belay.dev/old": "1", "team.example/owner": "shop",
+            },
         },
         "spec": {
             "replicas": 1,
