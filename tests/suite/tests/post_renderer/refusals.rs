@@ -136,7 +136,10 @@ async fn a_change_of_repository_is_refused_and_passes_once_when_it_is_accepted()
     ];
     run()?.run().await?.refused(&words);
     let accepted = run()?.arg("--accept-repository").run().await?;
-    assert_eq!(accepted.passed(), moved.as_bytes());
+    let lines = str::from_utf8(accepted.passed())?.split_inclusive('\n');
+    let (piped, others): (String, String) =
+        lines.partition(|line| line.contains("belay.dev/piped"));
+    assert!(others == moved && piped.contains("accepted"), "{piped}{others}");
     let report = accepted.report();
     assert!(report.contains("accepted this once by --accept-repository"), "{report}");
     run()?.run().await?.refused(&words);
