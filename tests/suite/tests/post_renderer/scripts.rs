@@ -14,7 +14,6 @@ use belay_suite::{
 };
 use belay_testkit::{Cluster, tool::Finished};
 use rstest::rstest;
-use serde_json::json;
 use tokio::process::Command;
 
 use crate::{
