@@ -165,25 +165,11 @@ mod tests {
     use rstest::rstest;
 
     use super::{ChartTag::*, *};
+    use crate::history::ChartChange;
     use crate::kept::is_higher;
-    use crate::{LiveState, Role, history::ChartChange};
 
     fn of(value: &str) -> AcceptImage {
         AcceptImage::Named(vec![value.to_owned()])
-    }
-
-    fn question(chart: &str) -> ImageQuestion<'_> {
-        ImageQuestion {
-            kind: "Deployment",
-            namespace: "shop",
-            name: "till",
-            container: "app",
-            role: Role::Workload,
-            chart_image: Some(chart),
-            has_image: true,
-            chart_annotation: None,
-            live: LiveState::NotFound,
-        }
     }
 
     /// The Deployment `till` runs 4.2.0.
@@ -212,7 +198,7 @@ mod tests {
         #[case] is_accepted: bool,
     ) {
         let chart = format!("till:{tag}");
-        let question = question(&chart);
+        let question = ImageQuestion::of_till(&chart);
         let kept = ImageDecision::Preserve { image: "till:4.2.0".to_owned() };
         let mut verdict = ImageVerdict::new(&question, kept, "followed by Belay");
         let settings = Settings { accept_image, has_several_images, ..Settings::default() };
@@ -238,7 +224,7 @@ mod tests {
         #[case] accept_image: AcceptImage,
         #[case] is_stored: bool,
     ) {
-        let question = question("till:4.2.0");
+        let question = ImageQuestion::of_till("till:4.2.0");
         let stripped = ImageDecision::Strip { image: "till:4.2.0".to_owned() };
         let mut verdict = ImageVerdict::new(&question, stripped, "followed by Belay");
         let settings = Settings { accept_image, ..Settings::default() };
@@ -254,7 +240,7 @@ mod tests {
     #[case::another_host("new.example/till:4.2.0", true)]
     #[case::another_host_and_folder("new.example/copies/till:4.2.0", true)]
     fn a_running_digest_does_not_hide_a_move(#[case] chart: &str, #[case] is_accepted: bool) {
-        let question = question(chart);
+        let question = ImageQuestion::of_till(chart);
         let image = format!("old.example/till:4.2.0@sha256:{}", "c".repeat(64));
         let mut verdict = ImageVerdict::new(&question, ImageDecision::Strip { image }, "followed");
         let settings = Settings { accept_image: AcceptImage::Unnamed, ..Settings::default() };

@@ -23,6 +23,24 @@ pub struct ImageQuestion<'a> {
     pub live: LiveState,
 }
 
+#[cfg(test)]
+impl<'a> ImageQuestion<'a> {
+    /// Asks about the container `app` of the Deployment `shop/till`, which does not exist.
+    pub(crate) fn of_till(chart_image: &'a str) -> Self {
+        Self {
+            kind: "Deployment",
+            namespace: "shop",
+            name: "till",
+            container: "app",
+            role: Role::Workload,
+            chart_image: Some(chart_image),
+            has_image: true,
+            chart_annotation: None,
+            live: LiveState::NotFound,
+        }
+    }
+}
+
 impl ImageQuestion<'_> {
     /// The image that the container runs, if it exists.
     pub fn live_image(&self) -> Option<&str> {

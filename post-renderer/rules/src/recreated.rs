@@ -89,7 +89,6 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{LiveState, Role};
 
     /// `state` is the verdict of the only run, `Blocked`, the reason of a run without a verdict, or
     /// `Down:` and the message of a healthy version's `Available=False`.
@@ -125,20 +124,6 @@ mod tests {
         serde_json::from_value(release).unwrap()
     }
 
-    fn question() -> ImageQuestion<'static> {
-        ImageQuestion {
-            kind: "Deployment",
-            namespace: "shop",
-            name: "till",
-            container: "app",
-            role: Role::Workload,
-            chart_image: Some("till:4.1.0"),
-            has_image: true,
-            chart_annotation: None,
-            live: LiveState::NotFound,
-        }
-    }
-
     /// The chart says 4.1.0, and 4.1.5 was healthy before the last Release.
     #[rstest]
     #[case::healthy("till:4.2.0", "Healthy", true)]
@@ -159,8 +144,13 @@ mod tests {
     ) {
         let releases = [release(last_image, 30, state), release("till:4.1.5", 10, "Healthy")];
 
-        let verdict =
-            decide(&question(), &releases, &[], &Order::default(), &AnnotationPrefix::default());
+        let verdict = decide(
+            &ImageQuestion::of_till("till:4.1.0"),
+            &releases,
+            &[],
+            &Order::default(),
+            &AnnotationPrefix::default(),
+        );
 
         let image = verdict.as_ref().and_then(|verdict| verdict.decision.image());
         assert_eq!(image, is_started.then_some(last_image));
@@ -180,7 +170,13 @@ mod tests {
         let of_member = release(image, 30, state);
 
         let prefix = AnnotationPrefix::default();
-        let verdict = decide(&question(), &releases, &[&of_member], &Order::default(), &prefix);
+        let verdict = decide(
+            &ImageQuestion::of_till("till:4.1.0"),
+            &releases,
+            &[&of_member],
+            &Order::default(),
+            &prefix,
+        );
 
         assert_eq!(verdict.is_some(), is_started);
     }

@@ -247,16 +247,21 @@ fn pods_that_replace_lost_ones_share_one_deadline(#[values(true, false)] is_stat
     assert_eq!(alarms.iter().position(|count| *count > 0), Some(600 / 25 - 1), "{alarms:?}");
 }
 
-#[test]
-fn without_a_pod_or_a_rollout_the_alarm_does_not_wait_and_no_policy_acts() {
-    let mut case = baked();
-    case.add_policy(&on_unavailable());
+/// Leaves a workload with the strategy `Recreate` without any pod.
+fn lose_all_pods(case: &mut Case) {
     case.set_available(false);
     case.show_pods(&json!([]));
     let rollout = &mut case.workload().rollout;
     rollout.recreates = true;
     rollout.replicas = 0;
     rollout.updated = 0;
+}
+
+#[test]
+fn without_a_pod_or_a_rollout_the_alarm_does_not_wait_and_no_policy_acts() {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    lose_all_pods(&mut case);
 
     assert_eq!(outage_news(&mut case, 60), ["Unavailable v1.0.0 v1.1.0"]);
     case.work(DAY);
@@ -336,12 +341,7 @@ fn a_slow_rollout_with_recreate_raises_no_alarm() {
     case.settle(HOUR);
     case.workload().template_hash = Some("after".to_owned());
     case.hang();
-    case.set_available(false);
-    case.show_pods(&json!([]));
-    let rollout = &mut case.workload().rollout;
-    rollout.recreates = true;
-    rollout.replicas = 0;
-    rollout.updated = 0;
+    lose_all_pods(&mut case);
     assert_eq!(news(&mut case, 120), []);
 
     case.start_pod(&json!([]));
