@@ -47,7 +47,7 @@ async fn needs_keda_the_pages_lead_to_an_application_of_ones_own(
     let installation = between(&readme, "## Install", "## Limits")?;
     let tutorial = read_page("tutorial")?;
     let guide = read_page("install")?;
-    let token = between(&guide, "### Add a GitHub token", "## On a Mac")?;
+    let token = between(&guide, "### Add a GitHub token", "## Check the installation")?;
     let uninstall = format!("```console\n$ {}\n```\n", between(&tutorial, "helm uninstall", "`")?);
     let story = fs::read_to_string(top("tests/suite/tests/guide/stories/readme.md"))?
         .replace("SETTINGS", between(&readme, "podAnnotations:", "\n```")?)

@@ -79,11 +79,11 @@ pub(crate) fn guide() -> Result<String> {
     Ok(fs::read_to_string(belay_dist::root().join("docs/guide/install.md"))?)
 }
 
-/// The block of commands in the guide that contains `words`.
+/// The block of commands that contains `words`, on the page about building Belay.
 pub(crate) fn documented(words: &str) -> Result<String> {
-    let page = guide()?;
+    let page = fs::read_to_string(belay_dist::root().join("docs/build.md"))?;
     let mut blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     let block = blocks.find(|block| block.contains(words));
-    let block = block.with_context(|| format!("the guide does not show `{words}`"))?;
+    let block = block.with_context(|| format!("docs/build.md does not show `{words}`"))?;
     Ok(block.replace("amd64", Platform::here()?.arch))
 }

@@ -17,7 +17,7 @@ const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 /// The advice for a machine that cannot build the operator. It is printed before the long build.
 const NEEDS_LINUX: &str = "only Linux can build the operator's image. To build it in a container, \
-     follow the section \"On a Mac\" in docs/guide/install.md";
+     follow the section \"On a Mac\" in docs/build.md";
 
 /// What to pack, and where to.
 #[derive(Debug, clap::Args)]
@@ -161,7 +161,7 @@ fn check_glibc(name: &str) -> Result<()> {
         numbers.is_empty() || numbers >= vec![2, 34],
         "cannot build static programs with {name}: they resolve host names only from 2.34 on. \
          Build on a newer system, or use `cargo install` and operator/Dockerfile, as \
-         docs/guide/install.md shows"
+         docs/build.md shows"
     );
     Ok(())
 }
@@ -183,14 +183,14 @@ mod tests {
         assert!(values.contains("repository: localhost/belay-operator\n"));
         let name = format!("--tag localhost/belay-operator:{} .", &TAG[1..]);
         assert!(include_str!("../../../../operator/Dockerfile").contains(&name));
-        assert!(include_str!("../../../../docs/guide/install.md").contains(&name));
+        assert!(include_str!("../../../../docs/build.md").contains(&name));
     }
 
     #[test]
     fn builds_in_a_container_use_the_pinned_toolchain() {
         let toolchain = include_str!("../../../../rust-toolchain.toml");
         let channel = toolchain.split('"').nth(1).unwrap();
-        let guide = include_str!("../../../../docs/guide/install.md");
+        let guide = include_str!("../../../../docs/build.md");
         let (_, recipe) = guide.split_once("## On a Mac\n").unwrap();
         for text in [recipe, include_str!("../../../../operator/Dockerfile")] {
             assert!(text.contains(&format!("rust:{channel}-bookworm")));
