@@ -202,7 +202,7 @@ pub fn how_to_prepare(
         return format!(
             "Run `{}`, and then the same upgrade again. {}. If the old workload must not run \
              beside the new chart, take the way with two upgrades in Belay's \
-             docs/guide/post-renderer.md#removing-or-renaming-a-workload",
+             docs/reference/rules/helm.md#removing-or-renaming-a-workload",
             for_each(&workloads, "annotate", " helm.sh/resource-policy=keep", settings),
             how_to_delete(&workloads, way_back, settings),
         );

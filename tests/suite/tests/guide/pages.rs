@@ -38,6 +38,9 @@ const INSTALLED: &[&str] = &[
     "troubleshooting",
 ];
 
+/// The only page of the reference with commands. The post-renderer's own tests run it.
+const CASES_OF_HELM: &str = "docs/reference/rules/helm.md";
+
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
 
@@ -88,9 +91,7 @@ fn names() -> Result<BTreeSet<String>> {
 
 #[test]
 fn every_page_with_commands_is_run() -> Result<()> {
-    // The post-renderer's own tests run its page.
-    let run =
-        [RECONFIGURING, INSTALLED, &SMOKE, &["install", "post-renderer", "tutorial"]].concat();
+    let run = [RECONFIGURING, INSTALLED, &SMOKE, &["install", "tutorial"]].concat();
     let index = read_page("README")?;
     for name in names()? {
         let text = read_page(&name)?;
@@ -122,10 +123,16 @@ fn hidden_lines_only_wait_or_play_the_outside_world() -> Result<()> {
         "runs() ",
     ];
 
-    let mut steps = BTreeSet::new();
+    let mut pages = vec![(CASES_OF_HELM.to_owned(), fs::read_to_string(top(CASES_OF_HELM))?)];
     for name in names()? {
+        let text = read_page(&name)?;
+        pages.push((name, text));
+    }
+
+    let mut steps = BTreeSet::new();
+    for (name, text) in pages {
         for major in [Major::Three, Major::Four] {
-            let mut hidden = Page::read(&read_page(&name)?, major)?.unannounced;
+            let mut hidden = Page::read(&text, major)?.unannounced;
             hidden.retain(|command| !HARMLESS.iter().any(|start| command.starts_with(start)));
             steps.extend(hidden.iter().map(|command| format!("{name}: {command}")));
         }
@@ -135,11 +142,11 @@ fn hidden_lines_only_wait_or_play_the_outside_world() -> Result<()> {
 }
 
 #[test]
-fn the_rules_show_no_session_because_nothing_would_run_it() -> Result<()> {
+fn the_rules_show_no_session_that_nothing_runs() -> Result<()> {
     for entry in fs::read_dir(top("docs/reference/rules"))? {
         let path = entry?.path();
         let page = Page::read(&fs::read_to_string(&path)?, Major::Four)?;
-        assert_eq!(page, Page::default(), "{}", path.display());
+        assert_eq!(page != Page::default(), path.ends_with(CASES_OF_HELM), "{}", path.display());
     }
     Ok(())
 }

@@ -44,7 +44,7 @@ fn post_renderer() -> Result<String> {
     page.push_str(&about(&command));
     writeln!(
         page,
-        "An option overrides its variable. See also [the guide](../guide/post-renderer.md), \
+        "An option overrides its variable. See also [the guide](../guide/helm.md), \
          [`belay install-plugin`](../guide/helm.md#set-up), and [the \
          schema](belay-report.schema.json) of `--report json`.\n"
     )?;
