@@ -219,8 +219,8 @@ argocd:
 # Belay can report updates, failures, rollbacks and other problems to a chat or to your own receiver.
 notifications:
   # Where Belay sends its messages. Each entry needs either secretName or url.
-  #   secretName: The name of an existing Secret, which is the recommended way. Its key "url" has the webhook's address,
-  #     and its key "key" has 24 to 64 random bytes in base64, with which Belay signs the messages.
+  #   secretName: The name of an existing Secret, which is the recommended way. Its key "url" has the webhook's address.
+  #     If it also has a key "key", with 24 to 64 random bytes in base64, Belay signs the messages with that.
   #   url: The webhook's address itself, for which the chart creates a Secret. Anybody who can run `helm get values` can
   #     read it. Do not commit it to Git.
   #   format: Use "text" for Slack and similar chats, and "teams" for Microsoft Teams. The default, "full", also has

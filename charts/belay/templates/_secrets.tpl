@@ -22,12 +22,7 @@ the chart creates Secrets, so the operator reads both in the same way. No templa
 {{- toJson $webhooks -}}
 {{- end -}}
 
-{{/*
-The Secrets that the chart creates, as JSON: the data of each by its name.
-
-The operator signs every message, although chat services ignore that. A random key would change with each run of Helm, so
-the key is derived from the address. Its 64 hexadecimal digits are also valid base64, as the operator expects.
-*/}}
+{{/* The Secrets that the chart creates, as JSON: the data of each by its name. */}}
 {{- define "belay.ownSecrets" -}}
 {{- $secrets := dict -}}
 {{- with .Values.github.token -}}
@@ -35,7 +30,7 @@ the key is derived from the address. Its 64 hexadecimal digits are also valid ba
 {{- end -}}
 {{- range include "belay.notificationWebhooks" . | fromJsonArray -}}
 {{- if .url -}}
-{{- $_ := set $secrets .secretName (dict "url" .url "key" (printf "signing key for %s" .url | sha256sum)) -}}
+{{- $_ := set $secrets .secretName (dict "url" .url) -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $secrets -}}

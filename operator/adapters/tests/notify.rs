@@ -17,6 +17,7 @@ use belay_adapters::{
 use belay_engine::notification::{Event, EventKind, Format, Situation, Subscription};
 use belay_testkit::{
     cluster::pki::Authority,
+    https::JsonServer,
     proxy::{EgressProxy, LOGIN},
     receiver::{self, PATH, Receiver, write_secret},
     wait,
@@ -197,8 +198,7 @@ async fn a_receiver_that_never_answers_delays_no_other_and_times_out() {
 }
 
 #[rstest]
-#[case::no_url("url", None, "must exist and have url and key")]
-#[case::no_key("key", None, "must exist and have url and key")]
+#[case::no_url("url", None, "must exist and have url")]
 #[case::empty_url("url", Some(""), "url is invalid")]
 #[case::empty_key("key", Some(""), "key is invalid")]
 #[case::half_a_key("key", Some("whsec_dGhpcnR5LXR3"), "key is invalid")]
@@ -218,6 +218,24 @@ async fn a_half_written_secret_sends_nothing_until_it_is_whole(
     write_secret(scene.folders[0].path(), &receiver.origin()).unwrap();
     scene.counted(0, DeliveryOutcome::Delivered, 1).await;
     assert_eq!(receiver.requests().len(), 1);
+}
+
+#[tokio::test]
+async fn without_a_key_a_message_is_sent_without_a_signature() {
+    let signatures = Arc::<Mutex<Vec<bool>>>::default();
+    let seen = signatures.clone();
+    let chat = JsonServer::answering(None, "chat", move |head, _| {
+        seen.lock().unwrap().push(head.headers.contains_key("webhook-signature"));
+        http::Response::builder().body("ok".to_owned())
+    });
+    let chat = chat.unwrap();
+    let scene = Scene::new(&[&format!("http://127.0.0.1:{}", chat.port)]);
+    fs::remove_file(scene.folders[0].path().join("key")).unwrap();
+
+    let _notifier = scene.send(1);
+
+    scene.counted(0, DeliveryOutcome::Delivered, 1).await;
+    assert_eq!(*signatures.lock().unwrap(), [false]);
 }
 
 #[rstest]

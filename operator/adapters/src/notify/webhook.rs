@@ -3,7 +3,7 @@
 //! Whoever knows the address of a chat webhook can post to it, so no error contains any part of
 //! it.
 
-use std::{path::PathBuf, str::FromStr, sync::Arc, time::Duration};
+use std::{io, path::PathBuf, str::FromStr, sync::Arc, time::Duration};
 
 use belay_connect::error_chain;
 use http::{StatusCode, header::CONTENT_TYPE};
@@ -30,7 +30,8 @@ pub(super) struct Webhook {
 /// The content of a webhook's Secret.
 pub(super) struct WebhookSecret {
     url: Url,
-    keys: SigningKeys,
+    /// Without keys, messages are not signed.
+    keys: Option<SigningKeys>,
 }
 
 /// Why a message was not delivered.
@@ -67,7 +68,7 @@ impl PostFailure {
                 "; it may not take this format: try the webhook's format text, or teams for \
                  Microsoft Teams"
             }
-            _ if is_final => "; check the Secret's url and key",
+            _ if is_final => "; check the Secret's url, and its key if the receiver needs one",
             _ => "",
         };
 
@@ -92,8 +93,8 @@ enum SendError {
 /// Why a webhook's Secret cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SecretError {
-    #[error("read {}: {cause}; the Secret must exist and have url and key", path.display())]
-    Unreadable { path: PathBuf, cause: String },
+    #[error("read {}: {cause}; the Secret must exist and have url", path.display())]
+    Unreadable { path: PathBuf, cause: io::Error },
     #[error("the Secret's url is invalid: {0}")]
     InvalidUrl(<Url as FromStr>::Err),
     #[error("the Secret's url {0}")]
@@ -122,15 +123,22 @@ impl Webhook {
         let url: Url = self.read_file("url").await?.parse().map_err(SecretError::InvalidUrl)?;
         self.hosts.check(&url).map_err(|refusal| refused_url(&refusal))?;
 
-        let keys =
-            SigningKeys::parse(&self.read_file("key").await?).ok_or(SecretError::InvalidKey)?;
+        let keys = match self.read_file("key").await {
+            Ok(text) => Some(SigningKeys::parse(&text).ok_or(SecretError::InvalidKey)?),
+            Err(SecretError::Unreadable { cause, .. })
+                if cause.kind() == io::ErrorKind::NotFound =>
+            {
+                None
+            }
+            Err(error) => return Err(error),
+        };
         Ok(WebhookSecret { url, keys })
     }
 
     async fn read_file(&self, file: &str) -> Result<String, SecretError> {
         let path = self.folder.join(file);
         let text = credential_file::read(&path).await;
-        text.map_err(|error| SecretError::Unreadable { path, cause: error.to_string() })
+        text.map_err(|cause| SecretError::Unreadable { path, cause })
     }
 
     pub(super) async fn post(&self, id: &str, body: &str) -> Result<(), PostFailure> {
@@ -138,14 +146,16 @@ impl Webhook {
             self.read_secret().await.map_err(|error| PostFailure::temporary(error.to_string()))?;
 
         let timestamp = Timestamp::now().as_second();
-        let request = self
+        let mut request = self
             .http
             .post(url.clone())
             .header(CONTENT_TYPE, "application/json")
-            .header("webhook-signature", keys.sign(id, timestamp, body))
             .header("webhook-id", id)
             .header("webhook-timestamp", timestamp)
             .body(body.to_owned());
+        if let Some(keys) = keys {
+            request = request.header("webhook-signature", keys.sign(id, timestamp, body));
+        }
 
         // The HTTP and TLS libraries would log the host.
         let sending = async { Ok(request.send().with_subscriber(Dispatch::none()).await?) };

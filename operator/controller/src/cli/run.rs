@@ -310,8 +310,8 @@ pub struct Run {
     pub argocd_ca_file: Option<PathBuf>,
 
     /// Send notifications to the webhook that this directory describes. The directory holds its
-    /// address in the file url, and its signing key in the file key. Belay reads them again before
-    /// each use. You can repeat this option
+    /// address in the file url. If it also has the file key, Belay signs the messages with that.
+    /// Belay reads both again before each use. You can repeat this option
     #[arg(long, value_name = "DIR", value_delimiter = ',', env = "BELAY_NOTIFY_DIR")]
     pub notify_dir: Vec<PathBuf>,
 

@@ -5,7 +5,6 @@ use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::folders::copy;
 use belay_testkit::operator::chart;
-use data_encoding::BASE64;
 use rstest::rstest;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -49,8 +48,6 @@ async fn the_token_and_the_address_reach_the_operator_only_through_secrets(
 
     assert_eq!(mounted(&objects, "github", "token")?, TOKEN);
     assert_eq!(mounted(&objects, "notify-1", "url")?, ADDRESS);
-    let key = mounted(&objects, "notify-1", "key")?;
-    ensure!((24..=64).contains(&BASE64.decode(key.as_bytes())?.len()), "{key}");
     assert_eq!(of_kind(&objects, "Secret").count(), 2);
 
     let arguments = arguments(&objects)?;
@@ -65,7 +62,7 @@ async fn the_token_and_the_address_reach_the_operator_only_through_secrets(
         ensure!(arguments.iter().any(|argument| argument == expected), "{arguments:?}");
     }
     let all = json!(objects).to_string();
-    ensure!(!has_a_secret(&all) && !all.contains(&key), "{all}");
+    ensure!(!has_a_secret(&all), "{all}");
     Ok(())
 }
 

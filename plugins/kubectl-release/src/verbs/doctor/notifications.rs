@@ -45,7 +45,7 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
         let (level, state) = match cluster.request(&attempt, secrets.get_opt(name)).await {
             Ok(secret) => match find_flaw(secret.as_ref(), &allowed_hosts) {
                 Some(flaw) => (Level::Error, format!("{flaw}, so nothing is sent")),
-                None => (Level::Ok, "has a valid url and key".to_owned()),
+                None => (Level::Ok, "is valid".to_owned()),
             },
             Err(error) if error.class == ErrorClass::Forbidden => {
                 (Level::Note, "is not checked, because you lack the permission".to_owned())
@@ -55,7 +55,8 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
 
         let message = format!("the Secret {namespace}/{name} for notifications {state}");
         let finding = Finding::new(Check::Notifications, level, NO_OBJECT, message);
-        let fix = "it needs the webhook's address as url, and 24 to 64 bytes in base64 as key";
+        let fix = "it needs the webhook's address as url; a key is optional, and has 24 to 64 bytes \
+                   in base64";
         findings.push(if level == Level::Error { finding.with_fix(fix) } else { finding });
     }
     findings
@@ -74,6 +75,10 @@ fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static
         return Some(
             "has a url that is internal or without TLS, which Belay's value allowHosts does not list",
         );
+    }
+
+    if !secret.data.as_ref()?.contains_key("key") {
+        return None;
     }
 
     // The Secret holds several keys while one is being replaced.
@@ -146,6 +151,7 @@ mod tests {
     use super::*;
 
     const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n";
+    const ABSENT: &str = "absent";
 
     #[rstest]
     #[case("https://chat.example/hooks/1\n", KEY, "")]
@@ -157,6 +163,7 @@ mod tests {
     #[case("chat.example/hooks/1", KEY, "url")]
     #[case("https://me:secret@chat.example/", KEY, "url")]
     #[case("https://chat.example/hooks/1", "", "key")]
+    #[case("https://chat.example/hooks/1", ABSENT, "")]
     #[case("https://chat.example/hooks/1", "c2hvcnQ=", "key")]
     fn a_secret_is_judged_as_the_operator_does(
         #[case] url: &str,
@@ -164,8 +171,10 @@ mod tests {
         #[case] word: &str,
     ) {
         let data = [("url", url), ("key", key)]
+            .into_iter()
+            .filter(|(_, text)| *text != ABSENT)
             .map(|(name, text)| (name.to_owned(), ByteString(text.into())));
-        let secret = Secret { data: Some(data.into()), ..Secret::default() };
+        let secret = Secret { data: Some(data.collect()), ..Secret::default() };
 
         match find_flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]) {
             Some(flaw) => assert!(!word.is_empty() && flaw.contains(word), "{flaw}"),
