@@ -15,7 +15,6 @@ use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
     driver::AnsweredCall,
-    failure_log::LogSubject,
     migration::{MigrationObjects, MigrationQuery, RefusedJob},
     observed::{
         DryRun, Fact, FailedWrite, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler,
@@ -23,6 +22,7 @@ use belay_engine::{
     placement::Placement,
     plan::{Intent, PlannedEvent, StatusMessages},
     selection::ReleaseQuery,
+    stored::failure_log::LogSubject,
 };
 use tokio::time::Instant;
 

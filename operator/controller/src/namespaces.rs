@@ -12,8 +12,7 @@ use std::{
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_connect::error_chain;
 use belay_engine::{
-    hold::{HoldRecord, stops_updates},
-    observed::ReleaseLimit,
+    annotations::stops_updates, observed::ReleaseLimit, stored::held_by::HoldRecord,
 };
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, api::ObjectMeta};

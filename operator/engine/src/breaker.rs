@@ -8,12 +8,12 @@ use belay_api::{Rollback, reasons::BlockedReason};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    block::Block,
     history::{
         Evidence, History, activations, created, excuse, from_release_name, is_group_rollback,
         is_system, last_activation, rollback_name,
     },
-    time,
+    stored::blocked::Block,
+    support::time,
 };
 
 /// How long an automatic Rollback counts towards the breaker.

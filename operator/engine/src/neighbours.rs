@@ -4,23 +4,23 @@
 use belay_api::{
     AnnotationPrefix, Release,
     annotations::AnnotationKey,
-    gates::Verdict,
     reasons::{BlockedReason, ReleaseReadyReason},
+    release::Verdict,
 };
 
 pub use crate::history::is_healthy;
 use crate::{
     Timestamp,
     annotations::{Source, annotation},
-    block::Block,
     history::{
         Evidence, activations, end_time, has_failed, last_activation, open_activation, reason,
         verdict,
     },
+    stored::blocked::Block,
 };
 
-/// Earlier versions of Belay made a block permanent at this count, whoever was at fault.
-const EARLIER_MAX_TRIES: i32 = 3;
+/// A stored block with this count may be permanent, whoever was at fault.
+const LAST_TRY: i32 = 3;
 
 /// Whether a Release is being rolled out: it is active, has no verdict and is not complete. A
 /// baking Release does not count against the limit on concurrent rollouts.
@@ -113,10 +113,10 @@ fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
 
     // The Release alone does not say whether its target has `fail-fast`, so the default applies.
     let fail_fast = false;
-    // A block at this count may be permanent only because an earlier version of Belay ran out of
-    // tries. Its reason then does not show who was at fault, so the Release's runs must.
-    let ran_out_of_tries = block.count >= EARLIER_MAX_TRIES
-        && Evidence::from_release(release, fail_fast) != Evidence::Faulty;
+    // A block at this count may be permanent only because its tries were used up. Its reason then
+    // does not show who was at fault, so the Release's runs must.
+    let ran_out_of_tries =
+        block.count >= LAST_TRY && Evidence::from_release(release, fail_fast) != Evidence::Faulty;
     block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
 }
 

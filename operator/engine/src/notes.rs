@@ -1,17 +1,14 @@
 //! Reads the facts that the operator has stored as notes.
 //!
 //! A reason must stay the same for alerts, and a message is for people. So if a program needs to
-//! know more than the reason, the operator adds a note. Belay 0.7.0 and earlier wrote only a
-//! sentence, and each function here falls back to that.
+//! know more than the reason, the operator adds a note.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _,
+    NamedValue as _,
     conditions::{find, find_true},
     target::{CandidateStatus, Gate, Note, TargetStatus},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use crate::legacy;
 
 pub fn has_note(conditions: &[Condition], note: Note) -> bool {
     find_true(conditions, note.as_str()).is_some()
@@ -24,14 +21,22 @@ pub fn template_change(conditions: &[Condition]) -> Option<&str> {
         return Some(&note.message);
     }
 
+    // A stored failure may lack the note, and have the sentence only in its message.
     let summary = find(conditions, "Ready").or_else(|| find(conditions, "Succeeded"))?;
-    legacy::template_change(&summary.message)
+    template_change_in(&summary.message)
+}
+
+/// The part of a message which says that the pod template has changed, in either stored wording.
+pub(crate) fn template_change_in(message: &str) -> Option<&str> {
+    let start = message
+        .find("the pod template has changed since")
+        .or_else(|| message.find("Helm has changed the pod template since"))?;
+    message.get(start..)?.split(';').next()
 }
 
 /// Whether a target is stalled because RBAC has refused the operator's update.
 pub fn lacks_permission(status: &TargetStatus) -> bool {
     has_note(&status.conditions, Note::PermissionMissing)
-        || legacy::reports_lack_of_permission(status)
 }
 
 /// Whether RBAC or one of Belay's own rules refuses the update. Any other refusal comes from
@@ -53,25 +58,14 @@ pub fn running_tag_moved(status: &TargetStatus) -> Option<&Condition> {
 /// Whether a target is stalled because the proxy has refused the operator's password.
 pub fn proxy_refuses_password(status: &TargetStatus) -> bool {
     has_note(&status.conditions, Note::ProxyRefusesPassword)
-        || legacy::reports_refused_proxy_password(status)
 }
 
 /// Whether a policy with these conditions is blocked only until a time.
 pub fn policy_waits(conditions: &[Condition]) -> bool {
-    has_note(conditions, Note::PolicyWaits) || legacy::policy_waits(conditions)
-}
-
-/// Whether the operator with this prefix has read the annotations of a pipeline's Release.
-pub(crate) fn was_read_with(conditions: &[Condition], prefix: &AnnotationPrefix) -> bool {
-    match find_true(conditions, Note::AnnotationPrefix.as_str()) {
-        Some(note) => note.message == prefix.as_str(),
-        None => legacy::is_about_prefix(conditions, prefix),
-    }
+    has_note(conditions, Note::PolicyWaits)
 }
 
 /// Whether the operator waits for a rollout that it did not begin.
 pub fn has_foreign_rollout(status: &TargetStatus) -> bool {
     has_note(&status.conditions, Note::ForeignRollout)
-        || find_true(&status.conditions, "Progressing")
-            .is_some_and(|progressing| legacy::is_foreign_rollout(&progressing.message))
 }

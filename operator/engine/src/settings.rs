@@ -28,9 +28,6 @@ pub struct Settings {
     /// (`migrateFrom.pauseMarks`).
     #[serde(default)]
     pub pause_marks: Vec<String>,
-    /// Always true, because the operator can always pause ScaledObjects. No rule reads this field.
-    /// It stays because the debug page has published it.
-    pub scaled_objects: bool,
     /// Whether targets may set `image-check: skip`.
     pub image_check_skip: bool,
     /// Whether the Jobs of migrations may be created.
@@ -165,7 +162,6 @@ impl Default for Settings {
             migrate_from: None,
             pause_field_manager: default_pause_field_manager(),
             pause_marks: Vec::new(),
-            scaled_objects: true,
             image_check_skip: false,
             migrations: false,
             kinds: only_deployments(),

@@ -3,7 +3,7 @@
 //! `kubectl release values` writes 1.1.0 into Git, and the operator deploys 1.2.0 before Helm runs
 //! again. The chart's tag has then changed, but nobody wants 1.1.0 back.
 
-use belay_api::{Open, Release, gates::Verdict};
+use belay_api::{Open, Release, release::Verdict};
 use belay_workload::order::Order;
 
 use super::{

@@ -73,8 +73,7 @@ impl ChartValue {
         Self { object, path, chart, always: false }
     }
 
-    /// The comment by which `belay` recognises its own revision, even if it edited nothing. It has
-    /// the form of the others, so that earlier versions read it too.
+    /// The comment by which `belay` recognises its own revision, even if it edited nothing.
     pub fn signature() -> Self {
         let chart = StoredValue::Value("as stored, unless another comment names it".into());
         Self { object: "*".to_owned(), path: "*".to_owned(), chart, always: false }

@@ -119,7 +119,7 @@ pub enum UnknownPrevious {
     /// One of `belay`'s comments in the document cannot be parsed.
     #[error("a comment in revision {0} was edited, or a newer belay wrote it")]
     Damaged(u64),
-    /// Older versions of `belay` edited fields without leaving a comment.
+    /// The revision has no comments, and may have edited fields all the same.
     #[error("an earlier belay may have edited revision {0}, which has no comments")]
     Uncommented(u64),
     /// The revision's comment says that the value was already unknown then.
@@ -254,8 +254,8 @@ impl<'h> PreviousObject<'h> {
         self.chart_values().contains_key(path) || (stored == live && !self.record().is_install())
     }
 
-    /// Whether the chart rendered this value. Use it only for fields that no version of `belay` has
-    /// edited without leaving a comment.
+    /// Whether the chart rendered this value. Use it only for fields whose edit always has a
+    /// comment.
     pub fn has_rendered(self, path: &FieldPath, value: &Value) -> bool {
         match self.chart_values().get(path) {
             Some(chart_value) => chart_value.matches(value),
@@ -301,9 +301,9 @@ impl<'h> PreviousObject<'h> {
 
     /// Whether the chart, which now renders `image`, rendered a different image in this revision.
     ///
-    /// Older versions of `belay` replaced images without leaving a comment. For such a revision,
-    /// this searches the record's templates and values for the stored tag and then for the new one.
-    /// If it finds neither, the answer is unknown.
+    /// A revision without comments may have a replaced image. For such a revision, this searches
+    /// the record's templates and values for the stored tag and then for the new one. If it finds
+    /// neither, the answer is unknown.
     pub fn change_of(self, path: &FieldPath, image: &str) -> ChartChange {
         let record = self.record();
         if let Some(chart_value) = self.chart_values().get(path) {
@@ -317,8 +317,8 @@ impl<'h> PreviousObject<'h> {
         let stored = self.stored(path);
         let is_from_chart =
             stored.as_str().is_some_and(|stored| record.has_probably_rendered(stored));
-        // A signed revision would have a comment on an edited image, and in an install an older
-        // `belay` had no image to keep. In both, the stored image is therefore the chart's.
+        // A signed revision would have a comment on an edited image, and an install has no image
+        // to keep. In both, the stored image is therefore the chart's.
         if self.revision.is_signed || record.is_install() || is_from_chart {
             if stored == image { ChartChange::No } else { ChartChange::Yes }
         } else if record.has_probably_rendered(image) {
@@ -328,8 +328,7 @@ impl<'h> PreviousObject<'h> {
         }
     }
 
-    /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
-    /// comment.
+    /// Whether `belay`, rather than the chart, may have written a stored value that has no comment.
     fn may_be_edited(self, field: CurrentField<'_>, settings: &Settings) -> bool {
         let Revision { record, has_chart_values, .. } = self.revision;
         // A client-side patch makes Helm the owner only of fields that it changes, so never of a
@@ -344,10 +343,10 @@ impl<'h> PreviousObject<'h> {
 
         let server_side = record.next_apply == ApplyMode::ServerSide;
         if self.stored(field.path).is_null() {
-            // Only under server-side apply did `belay` strip fields.
+            // `belay` strips fields only under server-side apply.
             server_side
         } else {
-            // It wrote the live value if it could not strip, or was told to preserve.
+            // It writes the live value if it cannot strip, or is told to preserve.
             !server_side || settings.mode == Mode::Preserve
         }
     }

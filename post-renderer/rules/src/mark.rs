@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::Duration;
-use belay_workload::{UpgradeMark, UpgradeStart};
+use belay_workload::stored::helm_upgrade::{UpgradeMark, UpgradeStart};
 use jiff::{SignedDuration, Timestamp};
 
 /// The default of Helm's `--timeout`.
@@ -103,18 +103,18 @@ impl WorkloadUpgrade<'_> {
             accepted: to_strings(accepted),
             unguarded: to_strings(unguarded),
             until: self.deadline(),
-            start: Some(UpgradeStart {
+            start: UpgradeStart {
                 time: self.now,
                 keeps: to_strings(keeps),
                 helm_wrote: self.last_helm_write,
                 atomic: self.is_atomic,
                 unknown_revisions: self.restorable_images.is_none(),
-            }),
+            },
         })
     }
 
     /// The image that somebody has chosen through Helm, in this upgrade or an earlier one. It must
-    /// not be listed, or the operator of version 0.1.1 would take it for an accident.
+    /// not be listed, because the mark lists only images that nobody has asked for.
     fn chosen_image<'c>(&self, container: &FollowedImage<'c>) -> Option<&'c str> {
         if container.output.is_some() && container.output != container.live {
             return container.output;
@@ -133,7 +133,7 @@ impl WorkloadUpgrade<'_> {
         let earlier = self.earlier_mark.as_ref()?;
         let live = container.live?;
         let is_accident = container.is_owned_by_helm && earlier.may_write_unrequested(live);
-        if is_accident { earlier.start.as_ref() } else { None }
+        is_accident.then_some(&earlier.start)
     }
 
     /// The latest time at which Helm can still be running this upgrade.
@@ -153,14 +153,8 @@ impl WorkloadUpgrade<'_> {
 /// Tells the operator that a workload is created with `image`, which ran before it was deleted.
 pub fn for_recreated(image: &str, now: Timestamp) -> UpgradeMark {
     let keeps = to_strings([image].into());
-    let start = UpgradeStart {
-        time: now,
-        keeps,
-        helm_wrote: None,
-        atomic: false,
-        unknown_revisions: false,
-    };
-    UpgradeMark { until: now, start: Some(start), ..UpgradeMark::default() }
+    let start = UpgradeStart { time: now, keeps, ..UpgradeStart::default() };
+    UpgradeMark { until: now, start, ..UpgradeMark::default() }
 }
 
 fn to_strings(images: BTreeSet<&str>) -> BTreeSet<String> {
@@ -218,7 +212,7 @@ mod tests {
         let mark = upgrade(container, restorable).build_mark().unwrap();
 
         assert_eq!([&mark.images, &mark.accepted, &mark.unguarded].map(tags), expected);
-        assert_eq!(tags(&mark.start.unwrap().keeps), "2");
+        assert_eq!(tags(&mark.start.keeps), "2");
     }
 
     #[test]

@@ -170,7 +170,7 @@ impl Comparison {
             .iter()
             .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
         let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
-        let was_kept_without_comments = self.was_kept_without_comments(&path, settings);
+        let is_kept_in_doubt = self.is_kept_in_doubt(&path, settings);
         let source = settings.applier.source();
 
         let is_unchanged = match &previous {
@@ -189,7 +189,7 @@ impl Comparison {
                 return field.verdict(FieldDecision::Pass, path, &detail);
             }
             // These owners, such as autoscalers, must not be reset because of a mere doubt.
-            Err(why) if was_kept_without_comments => Some(why),
+            Err(why) if is_kept_in_doubt => Some(why),
             Err(why) => {
                 let warning = Some(format!(
                     "is left to {} although {} set it, because {}. belay's --keep-field={option} \
@@ -232,9 +232,9 @@ impl Comparison {
         }
     }
 
-    /// Whether the versions of `belay` that wrote no comments kept this field.
-    fn was_kept_without_comments(&self, path: &FieldPath, settings: &Settings) -> bool {
-        self.owners(path).iter().any(|owner| settings.was_kept_without_comments(owner))
+    /// Whether this field is kept even if the chart's earlier value is unknown.
+    fn is_kept_in_doubt(&self, path: &FieldPath, settings: &Settings) -> bool {
+        self.owners(path).iter().any(|owner| settings.is_kept_in_doubt(owner))
     }
 
     /// Whether the chart renders the value that Helm has applied before.
@@ -248,10 +248,11 @@ impl Comparison {
         let current = CurrentField { path, chart: &field.chart, owners: &self.owners(path) };
         let rendered = previous.rendered(current, settings);
 
-        // If no older `belay` kept the field, a stored value that is neither missing nor the live
-        // value came from the chart, and the chart has changed it since.
+        // A revision without comments has edits only of the fields that are kept in doubt. For any
+        // other field, a stored value that is neither missing nor the live value came from the
+        // chart, and the chart has changed it since.
         if matches!(rendered, Err(UnknownPrevious::Uncommented(_)))
-            && !self.was_kept_without_comments(path, settings)
+            && !self.is_kept_in_doubt(path, settings)
             && !previous.stored(path).is_null()
             && *previous.stored(path) != field.live
         {

@@ -65,9 +65,9 @@ impl Settings {
         has_keyword && is_controller(owner.manager()) && !self.is_helm(owner)
     }
 
-    /// Whether older versions of `belay` kept this owner's fields. They wrote no YAML comment that
-    /// records the chart's value, so in their revisions that value may be unknown.
-    pub fn was_kept_without_comments(&self, owner: &Identity) -> bool {
+    /// Whether this owner's fields are kept even if the chart's earlier value is unknown. A doubt
+    /// must never reset an autoscaler, an injected certificate, or an owner that the user has named.
+    pub fn is_kept_in_doubt(&self, owner: &Identity) -> bool {
         self.keeps_fields_of(owner)
             && (self.is_named_by_keep_owner(owner)
                 || owner.subresource() == "scale"

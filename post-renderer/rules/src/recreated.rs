@@ -8,9 +8,8 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
     annotations::AnnotationKey,
     conditions::{find, is_false},
-    gates::Verdict as RunVerdict,
     reasons::ActiveReason,
-    release::ReleaseStatus,
+    release::{ReleaseStatus, Verdict as RunVerdict},
 };
 use belay_workload::{
     image::is_writable,

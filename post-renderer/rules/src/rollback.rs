@@ -43,7 +43,7 @@ pub(crate) fn survives_removal(live: &Value) -> bool {
 pub fn stripped_fields(previous: PreviousObject<'_>) -> Vec<FieldPath> {
     let mut paths: Vec<_> = stripped_with_comment(previous).cloned().collect();
 
-    // Older versions of `belay` wrote no comment when they stripped an image.
+    // A revision may lack the comment on a stripped image.
     let object = previous.object();
     let version = object["apiVersion"].as_str().unwrap_or_default();
     let (kind, _) = kind_and_name(object);

@@ -9,13 +9,13 @@ use belay_api::{
 use belay_ownership::{Entry, FieldPath, Ownership};
 use belay_render_rules::{
     FetchError, Followed, LiveContainer, LiveObject, LiveState, Owner, OwnershipError,
-    loan::{Claim, Loan, owners_after_return},
+    loan::{Claim, owners_after_return},
     replicas::{self, Replicas},
     rollout::{Rollout, Status},
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, Spec, annotations::LastApply, is_helm,
-    last_write_by_helm,
+    stored::helm_upgrade::last_write_by_helm,
 };
 use bytes::Bytes;
 use http::StatusCode;
@@ -267,13 +267,6 @@ impl LiveWorkload {
         choice.possibly_followed(&self.containers, &self.applied())
     }
 
-    /// Whether only `managedFields` show which containers the operator follows.
-    pub(crate) fn is_followed_by_ownership(&self) -> bool {
-        let choice = ContainerChoice::from_annotations(|key| self.annotation(key));
-        let followed = |applied| choice.followed(&self.containers, &applied).ok();
-        followed(self.applied()) != followed(AppliedContainers::default())
-    }
-
     /// Whether the operator only reports versions, and deploys none.
     pub(crate) fn is_only_observed(&self) -> bool {
         self.annotation(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
@@ -296,22 +289,10 @@ impl LiveWorkload {
         self.applied().owned.contains(name) && others.count() == 1
     }
 
-    fn loans(&self) -> impl Iterator<Item = Loan<'_>> {
-        self.containers.iter().filter_map(|container| {
-            Loan::find(&self.ownership, &self.kind.image_path(&container.name), &container.image)
-        })
-    }
-
     /// Whether an earlier upgrade has lent an image that the operator has not got back.
     pub(crate) fn has_loan(&self) -> bool {
         let mut paths = self.containers.iter().map(|live| self.kind.image_path(&live.name));
         paths.any(|path| Claim::find(&self.ownership, &path).is_some())
-    }
-
-    /// Whether Helm still has such an image, because no rollback has ended the loan.
-    pub(crate) fn has_open_loan(&self) -> bool {
-        let release = self.prefix.key(AnnotationKey::Release);
-        self.loans().any(|loan| !loan.has_ended(&release))
     }
 
     /// Whether Helm has changed the workload since anybody else last wrote one of its images.

@@ -13,7 +13,7 @@ use belay_render_rules::{
     loan::{Ledger, Loan},
     record::Record,
 };
-use belay_workload::{UpgradeMark, WorkloadKind};
+use belay_workload::{WorkloadKind, stored::helm_upgrade::UpgradeMark};
 use rstest::rstest;
 use serde_json::Value;
 
@@ -65,7 +65,7 @@ fn a_record_still_tells_what_the_chart_rendered(
     assert_ne!(web.change_of(&image, "registry.example/web:2.0.0"), ChartChange::No);
 }
 
-/// The first versions made the same edits, but left no comments.
+/// A stored revision may have the same edits, but no comments.
 #[rstest]
 fn a_record_without_comments_tells_that_the_image_is_unchanged(
     #[values(HELM_3_RECORD, HELM_4_RECORD)] place: usize,

@@ -5,8 +5,8 @@ use std::time::Duration;
 use belay_api::{Release, Rollback};
 use belay_clock::Clock;
 use belay_engine::{
-    failure_log::{LogSource, MAX_BYTES, MAX_LINES},
     slim::Pod,
+    stored::failure_log::{LogSource, MAX_BYTES, MAX_LINES},
     workload::{WorkloadKind, WorkloadObject},
 };
 use kube::{

@@ -9,9 +9,9 @@ use belay_api::annotations::PauseMode;
 use belay_clock::Clock;
 use belay_engine::{
     observed::{ClaimFacts, PauseKey, PauseKind, RefusalCause, Scaler, ScalerFacts},
-    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step},
     settings::Settings,
+    stored::pause_owner::PauseClaim,
 };
 use belay_testkit::keda::Keda;
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;

@@ -17,8 +17,8 @@ use std::{
 use belay_adapters::notify;
 use belay_api::{
     NamedValue as _,
-    gates::Verdict,
     reasons::SucceededReason,
+    release::Verdict,
     rollback::{Driver, InitiatorType},
 };
 use prometheus_client::{

@@ -10,8 +10,8 @@ use belay_api::{
     AutomatedRollbackPolicy, NamedValue as _, Release, Rollback,
     annotations::AnnotationKey,
     conditions::find,
-    gates::Verdict,
     reasons::SucceededReason,
+    release::Verdict,
     target::{StalledReason, TargetStatus},
 };
 use belay_engine::{

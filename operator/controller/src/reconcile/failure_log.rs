@@ -10,7 +10,7 @@ use belay_api::annotations::AnnotationKey;
 use belay_connect::error_chain;
 use belay_engine::{
     annotations::annotation,
-    failure_log::{FailureLog, LogFacts, LogQuery, LogRecord},
+    stored::failure_log::{FailureLog, LogFacts, LogQuery, LogRecord},
 };
 use tokio::sync::oneshot;
 use tracing::Instrument as _;

@@ -8,11 +8,11 @@ use belay_engine::{
     Timestamp,
     analysis::Templates,
     annotations::annotation,
-    deploy::DeployRequest,
     observed::{
         Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, SourceAnswer,
         TargetRecord,
     },
+    stored::deploy::DeployRequest,
 };
 
 use super::{source::SourceRequest, warmup};

@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, ReleaseTarget, Rollback, annotations::AnnotationKey,
 };
-use belay_engine::{failure_log::LogRecord, plan::drop_saved_status};
+use belay_engine::{plan::drop_saved_status, stored::failure_log::LogRecord};
 
 use super::multimap::MultiMap;
 use crate::key::{NamespacedName, TargetId, WorkloadId};

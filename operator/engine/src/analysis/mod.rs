@@ -4,7 +4,6 @@
 //! Pods that stay available do not prove that a release works. Analysis lets a team add its own
 //! checks, such as an error rate, whose failure can roll the release back.
 
-mod checks;
 mod subject;
 mod template;
 
@@ -15,10 +14,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub(crate) use self::{
-    checks::{CheckState, Checks, TemplateCheck},
-    subject::{AnalysisSubject, ListedChecks},
-};
+pub(crate) use self::subject::{AnalysisSubject, ListedChecks};
 
 /// The label on Belay's AnalysisRuns. Its value is the activation's ordinal.
 pub fn activation_label(prefix: &AnnotationPrefix) -> String {

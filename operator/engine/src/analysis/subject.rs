@@ -11,10 +11,13 @@ use belay_api::{
 use serde_json::{Value, json};
 
 use super::{
-    AnalysisRunFacts, CheckState, Checks, RunResult, TemplateCheck, Templates, activation_label,
+    AnalysisRunFacts, RunResult, Templates, activation_label,
     template::{UnusableTemplate, build_run_spec},
 };
-use crate::json::text;
+use crate::{
+    stored::checks::{CheckState, Checks, TemplateCheck},
+    support::json::text,
+};
 
 /// The label of a template whose result affects the `Healthy` condition.
 const HEALTH_LABEL: &str = "health";
@@ -61,11 +64,11 @@ impl AnalysisSubject<'_> {
         for (id, template) in &templates.found {
             let name = self.run_name(id, template, &template["spec"].to_string());
             let stored = checks.get(id).and_then(TemplateCheck::run_name);
-            // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
-            let legacy_name =
+            // A Release without stored checks may have a run whose name lacks the spec's hash.
+            let unhashed_name =
                 if old.is_none() { Some(self.run_name(id, template, "")) } else { None };
 
-            let state = match existing_run(&name, stored, legacy_name.as_deref(), runs) {
+            let state = match existing_run(&name, stored, unhashed_name.as_deref(), runs) {
                 Some(existing) => CheckState::Run(existing.to_owned()),
                 None => self.add_run(id, name, template, &mut missing_runs),
             };
@@ -176,8 +179,7 @@ impl AnalysisSubject<'_> {
 }
 
 /// The run that a template already has, if any. `name` is what a new run would be called, `stored`
-/// is the run in the stored checks, and `legacy_name` is the name that an earlier version of Belay
-/// used.
+/// is the run in the stored checks, and `unhashed_name` is the name without the spec's hash.
 ///
 /// While the template's spec is unchanged, the stored run counts even if it has ended in an error
 /// or Argo Rollouts has deleted it. Once the spec has changed, the new name starts a new run in
@@ -185,13 +187,13 @@ impl AnalysisSubject<'_> {
 fn existing_run<'n>(
     name: &'n str,
     stored: Option<&'n str>,
-    legacy_name: Option<&'n str>,
+    unhashed_name: Option<&'n str>,
     runs: &[AnalysisRunFacts],
 ) -> Option<&'n str> {
     if stored.is_some_and(|stored| stored == name || is_usable(stored, runs)) {
         stored
-    } else if legacy_name.is_some_and(|legacy_name| is_usable(legacy_name, runs)) {
-        legacy_name
+    } else if unhashed_name.is_some_and(|unhashed_name| is_usable(unhashed_name, runs)) {
+        unhashed_name
     } else if runs.iter().any(|run| run.name == name) {
         Some(name)
     } else {

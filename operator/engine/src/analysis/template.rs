@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::json::{list, text};
+use crate::support::json::{list, text};
 
 /// The longest quotation of an unknown placeholder in a message.
 const MAX_PLACEHOLDER: usize = 100;

@@ -3,10 +3,8 @@
 //! `plan::approval` reads an [`ApprovalState`] for each version from the Releases, and
 //! `selection::approval` has the gates that use it.
 
-mod annotations;
 mod size;
 
-pub use self::annotations::{Approved, Rejected, pinned_images};
 pub(crate) use self::size::{major_version, update_size};
 
 /// What the Releases of a target and its group say about one version.

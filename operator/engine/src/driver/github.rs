@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, ResolvedRollback};
-use crate::{annotations::RepoSlug, json::text};
+use crate::{annotations::RepoSlug, support::json::text};
 
 const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that \
                          the deployed commit has";

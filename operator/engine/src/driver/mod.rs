@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{annotations::RepoSlug, json::text};
+use crate::{annotations::RepoSlug, stored::journal::Journal, support::json::text};
 
 /// The longest quotation from a server's error message.
 const MAX_DETAIL: usize = 500;
@@ -76,34 +76,6 @@ impl DriverRequest {
 pub enum DriverDeployment {
     Github(github::GithubDeployment),
     Argocd(argocd::ApplicationSync),
-}
-
-/// The state of a Rollback that must survive a crash. This is a stored format: the `journal`
-/// annotation.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Journal {
-    /// The Rollback's UID, so that a copy of the object starts afresh.
-    #[serde(rename = "rollback")]
-    pub rollback_uid: String,
-    /// Tells the user what remains changed if the Rollback ends without an outcome.
-    pub left_behind: String,
-    /// The Application's state before the attempt.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub application: Option<argocd::SyncBaseline>,
-    /// Set once Belay has decided to withdraw.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gave_up: Option<GaveUp>,
-}
-
-/// Why Belay gave up, with the driver's last message.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum GaveUp {
-    /// The last attempt failed, or the server refused it.
-    Failed(String),
-    /// `spec.timeout` expired.
-    TimedOut(String),
 }
 
 /// The state of a deployment.

@@ -10,18 +10,21 @@ use std::{
 };
 
 use belay_api::{
-    AnnotationPrefix, Release, annotations::AnnotationKey, conditions::find, gates::WaitReason,
-    reasons::ReleaseReadyReason, target::Gate,
+    AnnotationPrefix, Release,
+    annotations::AnnotationKey,
+    conditions::find,
+    reasons::ReleaseReadyReason,
+    target::{Gate, WaitReason},
 };
 use belay_workload::OWN_ANNOTATIONS;
 
 use super::{MemberSummary, Peer};
 use crate::{
-    approval::pinned_images,
     history::{
         condition, from_release_name, has_ended, is_healthy, is_refused, is_same, last_activation,
         must_roll_back, reason, tag,
     },
+    stored::approved::pinned_images,
 };
 
 /// Changes whenever a change to one member matters to the others. It is never stored.

@@ -14,11 +14,9 @@ use serde::{Deserialize, Serialize};
 use super::{Derived, Fingerprint};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
-    block::Block,
-    deploy::DeployRequest,
     history::{announced_reason, created, has_ended, last_activation, open_activation, reason},
-    migration::MigrationRecord,
     settings::Settings,
+    stored::{blocked::Block, deploy::DeployRequest, migration::MigrationRecord},
     workload::facts::WorkloadFacts,
 };
 

@@ -8,10 +8,10 @@ use jiff::Timestamp;
 use super::{Fingerprint, Group, MemberSummary, Peer};
 use crate::{
     annotations::{AGREED_SETTINGS, TargetSettings},
-    approval::{Approved, Rejected},
     history::{group_update, tag},
     migration::job_name,
     settings::Settings,
+    stored::{approved::Approved, rejected::Rejected},
 };
 
 /// What every member's plan needs to know about the whole group.

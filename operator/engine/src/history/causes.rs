@@ -1,121 +1,17 @@
-//! Records why each run of a Release began and ended, in the annotation `run-causes`. This is a
-//! stored format.
-//!
-//! A run (an `Activation` in the status) also has an `initiator` and a `message`. Those are written
-//! for people and contain names that anybody can choose, so they cannot tell the cause. It is
-//! derived from them only for a run that has none stored, which an earlier version of Belay or a
-//! pipeline began. If somebody else has written the image, `initiator` is that field manager's
-//! name, and the rules about such writes do read it.
+//! Answers why a run of a Release began, and who ended it.
 
-use std::{borrow::Cow, collections::BTreeMap, ptr};
+use std::{borrow::Cow, ptr};
 
 use belay_api::{
-    NamedValue as _, Release, annotations::AnnotationKey, gates::Verdict, release::Activation,
+    Release,
+    release::{Activation, Verdict},
 };
-use serde::{Deserialize, Serialize};
 
-use super::{History, condition, last_activation, tag, verdict};
+use super::{History, last_activation, verdict};
 use crate::{
     annotations::{is_helm, is_kubectl},
-    legacy::{self, Initiator},
+    stored::run_causes::{Began, Cause, causes_by_ordinal},
 };
-
-/// Why a run began.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Began {
-    Update,
-    FirstPin,
-    Restore,
-    Repair,
-    Rollback,
-    /// Helm or kubectl wrote an image that a person had accepted.
-    Accepted,
-    /// Helm or kubectl wrote an accepted image that comes from another repository.
-    AcceptedRepository,
-    /// Helm undid the upgrade that had replaced the image.
-    Undone,
-    /// Somebody else wrote the image, or the cause is one that only a later version of Belay knows.
-    #[serde(other)]
-    Other,
-}
-
-/// Why a run began, and who ended it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Cause {
-    pub began: Began,
-    /// The group whose gates the update has passed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
-    /// The field manager that ended the run by changing the image. Absent if Belay ended it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub changed_by: Option<String>,
-    /// Whether `kubectl apply` brought the version in a manifest that `belay` had marked. The
-    /// image is then one that `belay` has read from the cluster, and not the file's.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_piped: bool,
-    /// Whether `kubectl rollout undo` began the run. Its field manager has the same name as that of
-    /// `kubectl apply --server-side`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_undo: bool,
-}
-
-/// The stored causes, by the run's ordinal. Belay stores a cause before the run begins.
-pub(crate) fn causes_by_ordinal(release: &Release) -> BTreeMap<i64, Cause> {
-    parse_causes(release).unwrap_or_default()
-}
-
-fn parse_causes(release: &Release) -> Option<BTreeMap<i64, Cause>> {
-    // Only one operator follows a target, so every program can find the key without its prefix.
-    let (_, text) = release.metadata.annotations.iter().flatten().find(|(key, _)| {
-        key.rsplit_once('/').is_some_and(|(_, name)| name == AnnotationKey::RunCauses.as_str())
-    })?;
-    serde_json::from_str(text).ok()
-}
-
-pub(crate) fn causes_annotation(causes: &BTreeMap<i64, Cause>) -> String {
-    // Serializing strings and numbers cannot fail.
-    serde_json::to_string(causes).unwrap_or_default()
-}
-
-impl Cause {
-    pub fn new(began: Began) -> Self {
-        Self { began, group: None, changed_by: None, is_piped: false, is_undo: false }
-    }
-
-    pub fn update(group: Option<&str>) -> Self {
-        Self { group: group.map(str::to_owned), ..Self::new(Began::Update) }
-    }
-
-    pub fn from_run(release: &Release, run: &Activation) -> Self {
-        causes_by_ordinal(release)
-            .remove(&run.ordinal)
-            .unwrap_or_else(|| Self::from_texts(release, run))
-    }
-
-    /// Derives the cause of a run that has none stored, from the texts that Belay wrote for people.
-    fn from_texts(release: &Release, run: &Activation) -> Self {
-        let began = match legacy::initiator(run, tag(release)) {
-            Some(Initiator::Accepted) => Began::Accepted,
-            Some(Initiator::AcceptedRepository) => Began::AcceptedRepository,
-            Some(Initiator::Undone) => Began::Undone,
-            Some(Initiator::FirstPin) => Began::FirstPin,
-            Some(Initiator::Restore) => Began::Restore,
-            Some(Initiator::Repair) => Began::Repair,
-            Some(Initiator::Update) => Began::Update,
-            None => Began::Other,
-        };
-
-        // The condition `Active` describes only the run that is still open.
-        let active = if run.end_time.is_none() { condition(release, "Active") } else { None };
-        let group = active.and_then(|active| legacy::group_of_update(&active.message));
-        Self {
-            group: group.map(str::to_owned),
-            changed_by: run.changed_by().map(str::to_owned),
-            ..Self::new(began)
-        }
-    }
-}
 
 /// These methods parse a Release's annotation at most once in a plan.
 impl History<'_> {

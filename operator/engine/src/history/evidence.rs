@@ -7,9 +7,8 @@
 use belay_api::{
     NamedValue as _, Release,
     conditions::{AT_FAULT, CONTAINERS_STARTED, is_false},
-    gates::Verdict,
     reasons::AtFaultReason,
-    release::Activation,
+    release::{Activation, Verdict},
     target::Note,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -15,15 +15,14 @@ use std::{cell::OnceCell, cmp::Ordering, collections::BTreeMap};
 use belay_api::{
     Release, Rollback, TargetName,
     annotations::AnnotationKey,
-    gates::Verdict,
     names::{self, ShortHash},
-    release::ReleaseRef,
+    release::{ReleaseRef, Verdict},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use self::{causes::*, evidence::*, outage::*, release::*, rollback::*};
-use crate::{annotations::annotation, settings::Settings};
+use crate::{annotations::annotation, settings::Settings, stored::run_causes::Cause};
 
 /// The Releases and Rollbacks of one target, whether Belay or a pipeline deploys it.
 pub(crate) struct History<'a> {

@@ -1,14 +1,15 @@
 //! Finds an outage in the Releases.
 
 use belay_api::{
-    NamedValue as _, Release,
-    conditions::find,
-    reasons::TargetReadyReason,
+    Release,
     target::{Note, TargetStatus},
 };
 
 use super::{is_healthy, is_unavailable, open_activation};
-use crate::{legacy, notes::has_note};
+use crate::notes::has_note;
+
+/// Says that the pods of another tool's rollout have caused an outage.
+pub(crate) const DURING_FOREIGN_ROLLOUT: &str = "during a rollout that Belay did not begin";
 
 /// Whether the Release runs, and has lost its pods in this run. Until a run has its verdict, the
 /// condition `Available` may be left over from an earlier one.
@@ -20,8 +21,8 @@ fn is_running_healthy(release: &Release) -> bool {
     open_activation(release).is_some() && is_healthy(release)
 }
 
-/// Whether an outage has had its alarm, although the target lacks the note `Outage`. Belay 0.7.0
-/// and earlier did not write that note, and it is lost with the ReleaseTarget.
+/// Whether an outage has had its alarm, although the target lacks the note `Outage`. That note is
+/// lost with the ReleaseTarget.
 pub fn has_outage_without_note<'r>(
     status: Option<&TargetStatus>,
     releases: impl IntoIterator<Item = &'r Release>,
@@ -30,16 +31,6 @@ pub fn has_outage_without_note<'r>(
         return false;
     }
 
-    let Some(running) = releases.into_iter().find(|release| is_running_healthy(release)) else {
-        return false;
-    };
-    is_unavailable(running) || status.is_some_and(is_outage_in_ready)
-}
-
-/// Belay 0.6 has stored some outages only in `Ready`. With another reason, its message may merely
-/// quote a past outage, as that of a Rollback does.
-fn is_outage_in_ready(status: &TargetStatus) -> bool {
-    let ready = find(&status.conditions, "Ready");
-    ready.is_some_and(|ready| ready.reason == TargetReadyReason::Failed.as_str())
-        && legacy::reports_outage(status)
+    let running = releases.into_iter().find(|release| is_running_healthy(release));
+    running.is_some_and(is_unavailable)
 }

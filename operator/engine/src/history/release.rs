@@ -7,19 +7,21 @@ use std::str::FromStr;
 use belay_api::{
     NamedValue as _, Release,
     conditions::{AVAILABLE, ConditionStatus, find, is_false, is_true},
-    gates::Verdict,
     reasons::{ActiveReason, HealthyReason, ReleaseReadyReason},
-    release::Activation,
+    release::{Activation, Verdict},
 };
 pub use belay_workload::release::*;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Began, Cause, began};
+use super::began;
 pub use crate::version::{APPLICATION_REVISION, is_same_tag};
 use crate::{
-    commits::{FULL_COMMIT_LENGTH, SHORT_COMMIT_LENGTH},
-    text,
+    stored::run_causes::{Began, Cause},
+    support::{
+        commits::{FULL_COMMIT_LENGTH, SHORT_COMMIT_LENGTH},
+        text,
+    },
     version::VersionId,
 };
 

@@ -8,7 +8,8 @@ use belay_api::{
     target::Note,
 };
 
-use crate::stored;
+/// Begins the `initiatedBy.principal` of a Rollback that follows another member of the group.
+const GROUP_PRINCIPAL: &str = "group ";
 
 pub fn rollback_name(rollback: &Rollback) -> &str {
     rollback.metadata.name.as_deref().unwrap_or_default()
@@ -21,7 +22,12 @@ pub fn is_system(rollback: &Rollback) -> bool {
 
 /// Whether it only follows the Rollback of another member of the group.
 pub fn is_group_rollback(rollback: &Rollback) -> bool {
-    is_system(rollback) && stored::is_group_principal(&rollback.spec.initiated_by.principal)
+    is_system(rollback) && rollback.spec.initiated_by.principal.starts_with(GROUP_PRINCIPAL)
+}
+
+/// The `initiatedBy.principal` of such a Rollback.
+pub(crate) fn group_principal(group: &str) -> String {
+    format!("{GROUP_PRINCIPAL}{group}")
 }
 
 pub fn has_started(rollback: &Rollback) -> bool {

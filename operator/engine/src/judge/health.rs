@@ -4,7 +4,7 @@ use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ContainerFacts, EXITS_WITH_0, PodFacts, Problem, pods};
-use crate::{annotations::ContainerName, settings::Timings, time};
+use crate::{annotations::ContainerName, settings::Timings, support::time};
 
 /// The restarts after which a container counts as crashing. One restart is common while a pod
 /// starts, for example before its sidecar listens.

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use jiff::Timestamp;
 
 use super::{ContainerFacts, PodFacts, Problem, RolloutLimits, health, pods};
-use crate::failure_log::LogSource;
+use crate::stored::failure_log::LogSource;
 
 /// What speaks for a container's log. The variants go from the weakest sign to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use belay_api::limits;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{KindFacts, PodCause, PodFacts, RolloutFacts, pods};
-use crate::time;
+use crate::support::time;
 
 /// How long after the loss of a pod its replacement or the workload's status may follow.
 const FOLLOWS_WITHIN: SignedDuration = SignedDuration::from_mins(1);

@@ -5,7 +5,6 @@
 //! indefinitely. The verdict therefore rests on the replica counts of the current generation.
 
 mod cause;
-mod comparison;
 mod container;
 mod facts;
 pub(crate) mod health;
@@ -29,7 +28,6 @@ use jiff::Timestamp;
 
 pub use self::{
     cause::{ContainerCause, ContainerFailure, PodCause, find_cause, only_ended_pods},
-    comparison::Comparison,
     container::{Problem, ProblemSummary},
     facts::{
         Availability, ContainerFacts, Exit, KindFacts, PodEnd, PodFacts, ProgressingFacts,
@@ -37,7 +35,6 @@ pub use self::{
     },
     pod_facts::pulled_digest,
     rollout::judge,
-    sample::PodSample,
     stuck::stuck_pods,
 };
 pub(crate) use self::{container::EXITS_WITH_0, shortage::Shortage, stuck::unready_old_pods};

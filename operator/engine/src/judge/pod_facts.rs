@@ -9,7 +9,7 @@ use crate::{
     annotations::ContainerName,
     image::is_digest,
     slim::{ContainerStatus, Pod, PodSpec, Volume},
-    text::one_line,
+    support::text::one_line,
 };
 
 /// The longest message that is kept, because other programs write these messages.

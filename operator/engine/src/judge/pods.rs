@@ -11,10 +11,10 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    ContainerFacts, PodEnd, PodFacts, PodSample, Problem, ReplicaFailure, RolloutFacts,
-    RolloutFailure, RolloutLimits, Trouble, TroubleKind, lost, refusal::FAILED_CREATE,
+    ContainerFacts, PodEnd, PodFacts, Problem, ReplicaFailure, RolloutFacts, RolloutFailure,
+    RolloutLimits, Trouble, TroubleKind, lost, refusal::FAILED_CREATE,
 };
-use crate::{annotations::ContainerName, time};
+use crate::{annotations::ContainerName, stored::comparison::PodSample, support::time};
 
 /// The number of restarts that proves a crash loop.
 pub(super) const CRASH_LOOP_RESTARTS: i32 = 3;

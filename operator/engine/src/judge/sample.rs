@@ -1,25 +1,11 @@
 //! Counts how the pods of one version are doing, so that two versions can be compared.
 
-use std::{collections::BTreeSet, fmt};
+use std::fmt;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::{ContainerFacts, PodFacts, health::REPEATED_RESTARTS, pods::CRASH_LOOP_RESTARTS};
-
-/// How the pods of one version did at one moment. It is part of a stored format.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct PodSample {
-    pub pods: usize,
-    pub failed: usize,
-    /// The containers in which they failed, as `NAME` or `init:NAME`.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub containers: BTreeSet<String>,
-    /// Whether one of those containers had crashed repeatedly.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub crashed: bool,
-}
+use crate::stored::comparison::PodSample;
 
 impl PodSample {
     /// Counts the pods, and those for which `fails` holds. Pods that were deleted or evicted say

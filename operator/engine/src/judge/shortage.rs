@@ -5,7 +5,7 @@ use belay_api::Duration;
 use jiff::Timestamp;
 
 use super::{ContainerFacts, KindFacts, PodFacts, Problem, RolloutFacts, health, pods};
-use crate::{annotations::ContainerName, time};
+use crate::{annotations::ContainerName, support::time};
 
 /// A time with too few available pods.
 pub(crate) struct Shortage<'s> {

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use jiff::Timestamp;
 
 use super::{KindFacts, PodFacts, RolloutFacts, RolloutLimits, pods};
-use crate::time;
+use crate::support::time;
 
 /// The old pods that must be deleted before the rollout can go on, highest ordinal first. If they
 /// are deleted in that order, the controller recreates each from the new template.

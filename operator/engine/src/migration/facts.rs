@@ -12,9 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::{JOB_INFIX, trouble};
 use crate::{
     annotations::{LiveContainer, annotation},
-    fact::Fact,
     slim::{self, Pod},
-    text,
+    support::{fact::Fact, text},
     workload::TemplatePodSpec,
 };
 

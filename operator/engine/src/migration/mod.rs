@@ -6,7 +6,6 @@
 
 mod facts;
 mod images;
-mod record;
 #[cfg(test)]
 mod tests;
 mod trouble;
@@ -15,20 +14,18 @@ use belay_api::{Release, Signature, annotations::AnnotationKey};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::record::newer_schema_warning;
 pub use self::{
     facts::{
         EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationFacts, MigrationObjects,
         MigrationQuery, MigrationTemplate, PodState, RefusedJob,
     },
     images::{MigrationTags, TagChange},
-    record::{DamagedRecord, MigrationOutcome, MigrationRecord, has_succeeded},
 };
 use crate::{
     annotations::{LiveContainer, TargetSettings},
-    message::Message,
     settings::Settings,
-    time,
+    stored::migration::{MigrationOutcome, MigrationRecord},
+    support::{message::Message, time},
 };
 
 /// Separates the group or target from the release in a Job's name.
@@ -374,4 +371,10 @@ fn describe_job(name: &str, state: &str, trouble: Option<&str>) -> String {
         Some(trouble) => format!("the migration's Job {name} {state}: {trouble}"),
         None => format!("the migration's Job {name} {state}"),
     }
+}
+
+/// The warning that an older version is running on the database schema of a newer version's
+/// migration.
+pub(crate) fn newer_schema_warning(running: &str, migrated: &str) -> String {
+    format!("{running} runs on the newer schema of {migrated}: Belay does not undo a migration")
 }

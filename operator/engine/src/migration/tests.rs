@@ -4,7 +4,7 @@ use serde_json::{Value, from_value, json};
 use super::*;
 use crate::{
     annotations::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations},
-    fact::Fact,
+    support::fact::Fact,
 };
 
 fn containers(images: &[&str]) -> Vec<LiveContainer> {

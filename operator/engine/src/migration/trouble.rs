@@ -7,7 +7,7 @@ use k8s_openapi::api::events::v1::Event;
 use crate::{
     judge::{ContainerFacts, PodFacts, ReplicaFailure, pods::with_details},
     slim::Pod,
-    text,
+    support::text,
     workload::may_be_followed,
 };
 

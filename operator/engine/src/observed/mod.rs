@@ -23,13 +23,13 @@ pub use self::{
 use crate::{
     analysis::AnalysisFacts,
     driver::{AnsweredCall, Drivers},
-    failure_log::LogFacts,
     intent::Intent,
     judge::PodFacts,
     migration::MigrationFacts,
+    stored::failure_log::LogFacts,
 };
 pub use crate::{
-    fact::Fact,
+    support::fact::Fact,
     workload::facts::{ContainerState, FieldOwner, Undo, WorkloadFacts},
 };
 

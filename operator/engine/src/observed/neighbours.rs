@@ -1,12 +1,12 @@
 //! What a target's plan needs to know about other targets, its namespace and the operator.
 //!
-//! Users save these facts for bug reports. A renamed field keeps its old name in that file.
+//! Users save these facts for bug reports.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{group::Group, hold::HoldRecord};
+use crate::{group::Group, stored::held_by::HoldRecord};
 
 /// Facts about other objects that affect a target.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

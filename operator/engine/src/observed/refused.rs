@@ -5,7 +5,7 @@ use std::mem;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{intent::Intent, selection::MAX_FALLBACKS, settings::Timings, time};
+use crate::{intent::Intent, selection::MAX_FALLBACKS, settings::Timings, support::time};
 
 /// The delay after a refusal doubles up to this one.
 const LONGEST_DELAY: SignedDuration = SignedDuration::from_mins(5);

@@ -7,7 +7,7 @@ use belay_api::annotations::PauseMode;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::pause::PauseClaim;
+use crate::stored::pause_owner::PauseClaim;
 
 /// The result of a fresh read of a ScaledObject and its HPA.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! What GitHub and registries have answered about a target's versions and images.
 //!
-//! Users save these facts for bug reports. A renamed field keeps its old name in that file.
+//! Users save these facts for bug reports.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

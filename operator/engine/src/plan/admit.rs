@@ -24,13 +24,13 @@ use super::{
 };
 use crate::{
     annotations::{Adopt, COPIES_LOST, target_name},
-    legacy,
-    message::Message,
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
-    stored::ONE_REPOSITORY,
-    time,
+    support::{message::Message, time},
 };
+
+/// Part of a stored stall that refuses containers from several image repositories.
+const ONE_REPOSITORY: &str = "the containers must be of one image repository";
 
 /// Continues with the target, or breaks with the finished plan if the other stages must not run.
 pub(super) fn admit<'a>(
@@ -207,13 +207,13 @@ impl Admission<'_> {
 
 /// The message of a stall if the user has yet to agree to updates.
 ///
-/// An earlier version of Belay refused to follow containers from several image repositories.
+/// A stored stall may refuse a workload because its containers come from several repositories.
 /// Upgrading Belay must not start an update of such a workload, so it stays stalled until the user
 /// opts in by holding and then resuming it.
 fn opt_in_message(target: &Target<'_>) -> Option<Message> {
     let (_, message) = target.stored_conditions.stalled_by(&[Stall::InvalidConfig])?;
     let was_refused = target.stored_conditions.note(Note::OptInNeeded).is_some()
-        || legacy::refuses_several_repositories(message);
+        || message.contains(ONE_REPOSITORY);
     if !was_refused || target.has_one_image() || target.settings.hold.is_some() {
         return None;
     }

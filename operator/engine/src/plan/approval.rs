@@ -13,11 +13,12 @@ use jiff::Timestamp;
 use super::target_view::Target;
 use crate::{
     annotations::annotation,
-    approval::{ApprovalState, Approved, Rejected},
+    approval::ApprovalState,
     history::{
         activations, condition, created, end_time, is_same, last_activation, open_activation, tag,
     },
-    text,
+    stored::{approved::Approved, rejected::Rejected},
+    support::text,
     version::VersionId,
 };
 

@@ -17,9 +17,11 @@ use crate::{
         condition, has_failed, has_outage_without_note, is_healthy, is_unavailable, open_activation,
     },
     judge::{PodFacts, Shortage, health, only_ended_pods, pods},
-    stored::UNAVAILABLE,
-    time,
+    support::time,
 };
+
+/// Describes an outage.
+pub(super) const UNAVAILABLE: &str = "too few pods have been available for over a minute";
 
 /// How long a workload must be unavailable before Belay reports it. This also bounds the writes
 /// for a workload that flaps.

@@ -10,7 +10,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{ApplyReason, Intent, Lookup, Plan, Rollout, Step, target_view::Target};
 use crate::{
-    failure_log::{FailureState, LogQuery, LogSource, LogSubject, has_log},
     history::{is_proven, open_activation, tag},
     judge::{
         RolloutFailure, RolloutState,
@@ -18,7 +17,8 @@ use crate::{
     },
     observed::Observed,
     settings::Settings,
-    time,
+    stored::failure_log::{FailureState, LogQuery, LogSource, LogSubject, has_log},
+    support::time,
 };
 
 /// The seconds after which Belay first reads the log of an unready container. The cause may be

@@ -14,12 +14,12 @@ use super::{
     target_view::{NoTarget, Target},
 };
 use crate::{
-    deploy::Refusal,
     history::{first_image, name},
     image::ImageRef,
     observed::Observed,
     selection::Candidate,
     settings::Settings,
+    stored::deploy::Refusal,
     version::VersionId,
 };
 

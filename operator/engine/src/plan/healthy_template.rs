@@ -13,12 +13,11 @@ use super::{
     target_view::Target,
 };
 use crate::{
-    healthy_template::HealthyTemplate,
     history::{condition, is_healthy, is_proven, is_unavailable, open_activation, tag},
     judge::RolloutState,
     notes::template_change,
-    stored::TEMPLATE_CHANGED,
-    time,
+    stored::healthy_template::HealthyTemplate,
+    support::time,
 };
 
 /// How much of a failure's message stays before the change, so that a notification has both.
@@ -38,12 +37,12 @@ fn present_hash(target: &Target<'_>) -> Option<String> {
 /// The annotation for the first run of a Release, if that run has the present template.
 pub(super) fn first_annotation(target: &Target<'_>, ordinal: i64) -> Option<String> {
     let hash = present_hash(target)?;
-    serde_json::to_string(&HealthyTemplate { hash, ordinal, ..HealthyTemplate::default() }).ok()
+    Some(HealthyTemplate { hash, ordinal, ..HealthyTemplate::default() }.to_annotation())
 }
 
 /// Returns `None` if the annotation is missing or damaged.
 fn stored(target: &Target<'_>, release: &Release) -> Option<HealthyTemplate> {
-    serde_json::from_str(target.history.annotation(release, AnnotationKey::HealthyTemplate)?).ok()
+    HealthyTemplate::parse(target.history.annotation(release, AnnotationKey::HealthyTemplate)?)
 }
 
 /// The annotation of the active Release, with all that has not been stored yet.
@@ -55,7 +54,7 @@ fn load(target: &Target<'_>) -> Option<HealthyTemplate> {
     let begin_with = |hash| HealthyTemplate { hash, ordinal, ..HealthyTemplate::default() };
     let mut template = match stored(target, active) {
         Some(stored) if stored.ordinal == ordinal => stored,
-        // An earlier Belay has seen no change, although its hash may be another one.
+        // No change is recorded, and a hash without `ordinal` may differ even without one.
         Some(stored) if is_healthy(active) && stored.changed_to.is_none() => {
             begin_with(present.clone())
         }
@@ -98,8 +97,7 @@ pub(super) fn save(
     if stored(target, active).as_ref() == Some(&template) {
         return None;
     }
-    let value = serde_json::to_string(&template).ok()?;
-    Some(annotate_release(active, AnnotationKey::HealthyTemplate, value))
+    Some(annotate_release(active, AnnotationKey::HealthyTemplate, template.to_annotation()))
 }
 
 /// Counts how long a changed template has served. After a bake's time, it is the healthy one.
@@ -164,7 +162,7 @@ pub(super) fn describe_change(target: &Target<'_>) -> Option<String> {
 
     let active = target.active?;
     let event = if is_proven(active) { "was last healthy" } else { "began to roll out" };
-    Some(format!("{TEMPLATE_CHANGED} {} {event}", tag(active)))
+    Some(format!("the pod template has changed since {} {event}", tag(active)))
 }
 
 /// A message about failing pods, followed by the change of the template if there is one.

@@ -1,4 +1,4 @@
-//! Keeps the [log of holds](crate::hold_log) up to date. No decision reads it.
+//! Keeps the [log of holds](crate::stored::hold_log) up to date. No decision reads it.
 
 use belay_api::{
     Release,
@@ -7,10 +7,12 @@ use belay_api::{
 use jiff::Timestamp;
 
 use crate::{
-    hold::HoldRecord,
-    hold_log::{LoggedHold, MAX_LOGGED_HOLDS},
     observed::ReleaseLimit,
     plan::{Step, common::objects::annotate_release, target_view::Target},
+    stored::{
+        held_by::HoldRecord,
+        hold_log::{LoggedHold, MAX_LOGGED_HOLDS},
+    },
 };
 
 /// Returns the next write. It ends the entries of holds that are over, or else adds a new hold.
@@ -88,5 +90,5 @@ fn is_same(hold: &LoggedHold, entry: &LoggedHold) -> bool {
 }
 
 fn write_log(release: &Release, entries: &[LoggedHold]) -> Step {
-    annotate_release(release, AnnotationKey::HoldLog, serde_json::json!(entries).to_string())
+    annotate_release(release, AnnotationKey::HoldLog, LoggedHold::to_annotation(entries))
 }

@@ -19,6 +19,7 @@ mod foresee;
 mod group;
 mod healthy_template;
 mod hold_log;
+mod idle;
 mod maintain;
 mod migration;
 mod new_release;
@@ -39,7 +40,7 @@ mod step;
 mod target_view;
 mod way_back;
 
-use std::ops::ControlFlow::{Break, Continue};
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::annotations::Mode;
 use jiff::Timestamp;
@@ -76,86 +77,73 @@ pub use crate::{
     history::analysis_failure,
     intent::{ApplyReason, IntendedImage, Intent, Precondition},
 };
-use crate::{observed::Observed, settings::Settings, time::whole_second};
+use crate::{observed::Observed, settings::Settings, support::time::whole_second};
 
 /// Decides what to do about one target at `now`.
 pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
-    let plan = plan_target(observed, settings, now);
-    // A log may hold secrets, so no other write that can wait comes before its deletion.
-    match failure_log::delete(observed, settings) {
-        Some(step) if plan.step.is_none() => Plan { idle_step: Some(step), ..plan },
-        _ => plan,
-    }
+    let (Continue(plan) | Break(plan)) = plan_target(observed, settings, whole_second(now));
+    idle::delete_log_first(observed, settings, plan)
 }
 
-fn plan_target(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
-    let mut target = match admit::admit(observed, settings, whole_second(now)) {
-        Continue(target) => target,
-        Break(plan) => return plan,
-    };
+/// Breaks with the finished plan if the stages between `admit` and `report` must not run.
+fn plan_target(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+) -> ControlFlow<Plan, Plan> {
+    let mut target = admit::admit(observed, settings, now)?;
 
     // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
 
-    // An outage must get its all-clear even if none of the stages may run any more.
-    let mut findings = Findings::default();
-    let assessment = availability::assess(&target, &mut findings);
-    if let Some(plan) = outage::note_first(&target, &assessment.availability) {
-        return plan;
-    }
-    outage::note(&assessment.availability, &mut findings);
-    if let Some(step) = record::record_recovery(&target, &assessment.availability) {
-        return report::report(&target, &Rollout::default(), StageOutcome::Write(step), findings);
-    }
-
+    let (assessment, mut findings) = track_outage(&target)?;
     if let Some(why) = target.why_read_only() {
-        return read_only::plan(&target, &why, findings);
+        return Break(read_only::plan(&target, &why, findings));
     }
 
-    let (rollout, outcome) = run_stages(&target, &assessment, &mut findings);
-    let outcome = match outcome {
-        StageOutcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
-        outcome => outcome,
+    let (rollout, outcome) = if only_watch(&target, &mut findings) {
+        (Rollout::default(), StageOutcome::Idle)
+    } else {
+        run_stages(&target, &assessment, &mut findings)
     };
-    let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
-    let save_template = healthy_template::save(&target, &rollout, &mut findings);
+    let outcome = end_unused_pause(&target, &rollout, outcome, &mut findings);
+    let upkeep = idle::check_upkeep(&target, &rollout, &mut findings);
 
     let plan = report::report(&target, &rollout, outcome, findings);
     let plan = failure_log::read(&target, &rollout, plan);
-    // An idle step is a write that can wait, and is made only if there is no other write. Without a
-    // status, the plan is still waiting for a lookup, or rests on an inexact count of the other
-    // targets' rollouts and failures.
-    if plan.step.is_some() || plan.status.is_none() {
-        return plan;
-    }
-
-    // A copy of a status waits until the target has its turn. The template must not wait behind it,
-    // because whichever template is there when it is first saved counts as the healthy one.
-    let yields_to_template =
-        save_template.is_some() && matches!(plan.idle_step, Some(Step::SaveStatus { .. }));
-
-    // These are idle steps, so that their failure delays neither the status nor a Rollback.
-    let idle_step = delete_pod
-        .or_else(|| deploy::end_earlier_hold(&target))
-        .or_else(|| update_annotations(&target, &plan))
-        .or(plan.idle_step.filter(|_| !yields_to_template))
-        .or_else(|| hold_log::next_write(&target))
-        .or(save_template)
-        .or_else(|| saved_file::next_write(&target));
-    Plan { idle_step, ..plan }
+    Continue(idle::choose(&target, upkeep, plan))
 }
 
-/// The next write that brings Belay's copies of the workload's settings up to date.
-fn update_annotations(target: &Target<'_>, plan: &Plan) -> Option<Step> {
-    // The times at which tags were first seen are stored first. Otherwise, while the API server
-    // refuses to annotate the workload, no new tag would start to age towards `min-age`.
-    if matches!(plan.idle_step, Some(Step::RecordSightings { .. })) {
-        return None;
+/// Finds out whether the workload is available, and stores the beginning and the end of an outage.
+/// This comes first, because an outage must get its all-clear even if no stage may run any more.
+fn track_outage(target: &Target<'_>) -> ControlFlow<Plan, (Assessment, Findings)> {
+    let mut findings = Findings::default();
+    let assessment = availability::assess(target, &mut findings);
+    if let Some(plan) = outage::note_first(target, &assessment.availability) {
+        return Break(plan);
     }
 
-    let save = target.saved_settings.save(target.active_or_last());
-    save.or_else(|| admit::forget_lost_copies(target))
+    outage::note(&assessment.availability, &mut findings);
+    if let Some(step) = record::record_recovery(target, &assessment.availability) {
+        let outcome = StageOutcome::Write(step);
+        return Break(report::report(target, &Rollout::default(), outcome, findings));
+    }
+    Continue((assessment, findings))
+}
+
+/// Reports on a target that Belay must not move, because it shares its ScaledObject or is only
+/// observed. Returns whether it is such a target.
+fn only_watch(target: &Target<'_>, findings: &mut Findings) -> bool {
+    if let Some(message) = admit::describe_shared_scaled_object(target) {
+        findings.stall(Stall::ScaledObjectShared, message);
+        return true;
+    }
+    if target.settings.mode == Mode::Observe {
+        decide::preview(target, findings);
+        return true;
+    }
+    false
 }
 
 /// Runs `record`, `decide`, `prepare` and `maintain`, until one of them asks for a write. Returns
@@ -165,15 +153,6 @@ fn run_stages(
     assessment: &Assessment,
     findings: &mut Findings,
 ) -> (Rollout, StageOutcome) {
-    if let Some(message) = admit::describe_shared_scaled_object(target) {
-        findings.stall(Stall::ScaledObjectShared, message);
-        return (Rollout::default(), StageOutcome::Idle);
-    }
-    if target.settings.mode == Mode::Observe {
-        decide::preview(target, findings);
-        return (Rollout::default(), StageOutcome::Idle);
-    }
-
     // This reads the pods, so it comes before `record`, whose verdict ends the watch of the pods.
     if let Some(step) = way_back::record(target, findings) {
         return (Rollout::default(), StageOutcome::Write(step));
@@ -190,4 +169,17 @@ fn run_stages(
         outcome => outcome,
     };
     (rollout, outcome)
+}
+
+/// Lets KEDA resume, if no stage has anything to write or is preparing an apply.
+fn end_unused_pause(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    outcome: StageOutcome,
+    findings: &mut Findings,
+) -> StageOutcome {
+    match outcome {
+        StageOutcome::Idle => pause::drop_unused(target, rollout, findings),
+        outcome => outcome,
+    }
 }

@@ -13,10 +13,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Step, findings::Findings, healthy_template, target_view::Target};
 use crate::{
-    deploy::Chosen,
-    digests::Digests,
-    history::{APPLICATION_REVISION, Began, Cause, FROM_IMAGE, causes_annotation},
+    history::{APPLICATION_REVISION, FROM_IMAGE},
     image::ImageRef,
+    stored::{
+        chosen::Chosen,
+        digests::Digests,
+        run_causes::{Began, Cause, causes_annotation},
+    },
 };
 
 /// Where Belay has found the version of a new Release.

@@ -4,7 +4,7 @@
 //! two alternate, whatever happens to the Releases in between.
 //!
 //! The note comes before a Release's `Available` turns false, and goes after it is true again. A
-//! Release that is unavailable without the note therefore had its alarm from an earlier Belay.
+//! Release that is unavailable without the note has therefore had its alarm, and lost the note.
 
 use belay_api::{
     NamedValue as _,
@@ -15,13 +15,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
     Plan, SharedLimitDemand, Slot,
-    availability::TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
+    availability::{
+        TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
+        UNAVAILABLE,
+    },
     common::objects::put_condition,
     findings::Findings,
     healthy_template::describe_change,
     target_view::Target,
 };
-use crate::{history::has_outage_without_note, stored::UNAVAILABLE};
+use crate::history::has_outage_without_note;
 
 pub(super) fn is_noted(target: &Target<'_>) -> bool {
     target.stored_conditions.note(Note::Outage).is_some()
@@ -42,7 +45,7 @@ pub(super) fn note(availability: &TargetAvailability, findings: &mut Findings) {
 /// A plan that only adds the note to the stored status, if a step must not come before that.
 ///
 /// The whole status is written only when no step is due. That would be after a policy's rollback,
-/// or after a new run has erased the only record of an earlier Belay's alarm.
+/// or after a new run has erased the only record of an alarm whose note is lost.
 pub(super) fn note_first(target: &Target<'_>, availability: &TargetAvailability) -> Option<Plan> {
     // A status that cannot be written must not hold up a Rollback.
     if is_noted(target) || target.history.has_pending_rollback() {

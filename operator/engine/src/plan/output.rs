@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Intent, Step};
 use crate::{
-    analysis::TemplateQuery, driver::DriverRequest, failure_log::LogQuery, judge::RolloutState,
-    message::Message, migration::MigrationQuery,
+    analysis::TemplateQuery, driver::DriverRequest, judge::RolloutState, migration::MigrationQuery,
+    stored::failure_log::LogQuery, support::message::Message,
 };
 
 /// The state of the active Release, which the stage `record` tells the later stages.
@@ -133,7 +133,6 @@ pub enum Lookup {
     Image(String),
     /// Ask the registry only for this image's digest, with a `HEAD` request. Such lookups take
     /// turns, as none is urgent.
-    #[serde(alias = "runningTag")]
     Head(String),
     /// Read the target's ScaledObject and then its HPA, and poll both for a while until they
     /// change.

@@ -22,8 +22,8 @@ use crate::{
     advice::in_namespace,
     history::{has_started, is_healthy, is_system, is_written_by_other, open_activation, tag},
     judge::KindFacts,
-    message::Message,
     observed::PauseKind,
+    support::message::Message,
 };
 
 /// `why` names the value and the entry that it lacks.

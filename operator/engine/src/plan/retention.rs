@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     history::{is_begun_by_helm, is_proven, is_same, last_activation, name, tag, version},
-    migration::MigrationOutcome,
     observed::ReleaseLimit,
+    stored::migration::MigrationOutcome,
 };
 
 /// How much of an invalid limit a message quotes.

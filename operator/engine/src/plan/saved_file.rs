@@ -6,7 +6,7 @@
 use belay_api::annotations::AnnotationKey;
 
 use super::{Step, common::objects::annotate_release, target_view::Target};
-use crate::annotations::Piped;
+use crate::stored::piped::Piped;
 
 /// A Release might have no room for more. A pod has far fewer images.
 const MAX_SAVED_BYTES: usize = 8 * 1024;

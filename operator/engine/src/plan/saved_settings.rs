@@ -18,93 +18,25 @@ use belay_api::{
     annotations::{AnnotationKey, Mode},
 };
 use jiff::{SignedDuration, Timestamp};
-use serde::{Deserialize, Serialize};
 
 use super::{Step, common::objects::annotate_release};
 use crate::{
-    annotations::{Hold, annotation, is_unknown},
+    annotations::{Hold, annotation, stops_updates},
     history::{activations, is_same},
-    hold::HoldRecord,
-    hold::stops_updates,
     observed::{Undo, WorkloadFacts},
     settings::Settings,
-    time,
+    stored::{
+        held::{HELD_BY, HOLD, REPO, SettingValues, SettingsCopy, is_saved},
+        held_by::HoldRecord,
+    },
+    support::time,
 };
 
 /// No valid setting is longer, and a copy of a longer one might not fit on a Release.
 const MAX_VALUE_LENGTH: usize = 4_096;
 
-// The names of three annotations, without the prefix.
-const HOLD: &str = "hold";
-const HELD_BY: &str = "held-by";
-const REPO: &str = "repo";
-
-/// A workload's settings and its `held-by`, by their names without the prefix.
-type SettingValues = BTreeMap<String, String>;
 /// New values for some annotations, by their names without the prefix. `None` removes one.
 type SettingChanges = BTreeMap<String, Option<String>>;
-
-/// A copy of the settings, as it is stored in the annotation `held`. The annotation has that name
-/// because earlier versions of Belay saved only a hold.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct SettingsCopy {
-    #[serde(default)]
-    settings: SettingValues,
-    /// The workload's uid.
-    #[serde(alias = "workload")]
-    uid: String,
-    /// Orders the copies. No two of one target have the same time.
-    #[serde(default)]
-    time: Option<Timestamp>,
-    /// The last undo before the settings were saved.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    undo: Option<Undo>,
-    /// Whether the workload was left without this copy. It gets one only once a setting changes or
-    /// a hold is set.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    only_on_release: bool,
-    /// Whether the last applied file had a copy, which the next apply removes if its file has none.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    in_file: bool,
-    /// Earlier versions of Belay saved only a hold and its `held-by`, in these two fields.
-    #[serde(default, skip_serializing)]
-    hold: Option<String>,
-    #[serde(default, skip_serializing)]
-    by: Option<String>,
-    /// The annotation's value.
-    #[serde(skip)]
-    text: String,
-}
-
-impl SettingsCopy {
-    fn parse(text: &str, prefix: &AnnotationPrefix) -> Option<Self> {
-        let mut saved: Self = serde_json::from_str(text).ok()?;
-        if let Some(hold) = saved.hold.take() {
-            saved.settings.insert(HOLD.to_owned(), hold);
-        }
-        if let Some(by) = saved.by.take() {
-            saved.settings.insert(HELD_BY.to_owned(), by);
-        }
-
-        saved.settings.retain(|name, _| is_saved(prefix, name));
-        text.clone_into(&mut saved.text);
-        Some(saved)
-    }
-
-    /// Whether this is a full copy. Earlier versions of Belay saved only a hold, so their copies
-    /// lack `repo`.
-    fn has_all_settings(&self) -> bool {
-        self.settings.contains_key(REPO)
-    }
-}
-
-/// Whether Belay saves the annotation of this name. An unknown one is saved too, because it stops
-/// updates, so an undo must neither remove it nor bring it back.
-fn is_saved(prefix: &AnnotationPrefix, name: &str) -> bool {
-    let is_setting = name.parse().is_ok_and(AnnotationKey::is_set_on_workloads);
-    is_setting || name == HELD_BY || is_unknown(prefix, name)
-}
 
 /// Whether Belay starts to follow a workload that gets the annotation of this name. `copies` has
 /// nothing to do with this module's copies. It counts because its value `lost` makes Belay read the
@@ -327,8 +259,7 @@ impl<'a> SavedSettings<'a> {
         // First, the settings that an undo has added or changed.
         if is_same_workload && let Some(undo) = &self.workload.undo {
             for name in &undo.written {
-                // A copy from an earlier version of Belay has only the hold, so a setting that it
-                // lacks may well have existed.
+                // If a copy has only the hold, a setting that it lacks may well have existed.
                 let is_known = saved.has_all_settings() || name == HOLD || name == HELD_BY;
                 let before = saved.settings.get(name);
                 if is_known && self.live.get(name).is_some_and(|live| Some(live) != before) {
@@ -496,12 +427,9 @@ impl<'a> SavedSettings<'a> {
             undo: self.workload.undo.as_deref().cloned(),
             only_on_release: placement == Placement::ReleaseOnly,
             in_file: self.workload.has_held_in_file,
-            hold: None,
-            by: None,
             text: String::new(),
         };
-        // Serializing strings and times cannot fail.
-        serde_json::to_string(&saved).unwrap_or_default()
+        saved.to_annotation()
     }
 
     fn key(&self, name: &str) -> String {

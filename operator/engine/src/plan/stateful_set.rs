@@ -15,8 +15,7 @@ use super::{
 use crate::{
     history::{is_same, is_written_by_other, open_activation},
     judge::{KindFacts, RolloutState, pods::is_broken, stuck_pods, unready_old_pods},
-    message::Message,
-    time,
+    support::{message::Message, time},
 };
 
 /// How many pods the suggested command names. Once those are gone, the stall names the next ones.

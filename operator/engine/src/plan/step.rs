@@ -19,8 +19,8 @@ use crate::{
     intent::{Intent, Precondition},
     migration::JobWrite,
     observed::WorkloadFacts,
-    pause::PauseClaim,
     settings::Settings,
+    stored::pause_owner::PauseClaim,
 };
 
 /// One write. A status is written whole, and creating an object that already exists is not an

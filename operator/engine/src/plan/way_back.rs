@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{
     annotations::ContainerName,
-    digests::Digests,
     history::{
         has_failed, has_lost_availability, is_proven, is_written_by_other, open_activation,
         was_crashing,
     },
+    stored::digests::Digests,
 };
 
 /// Returns the next write that records the active Release's digests or its crashes.

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     annotations::Hold,
     approval::{ApprovalState, major_version, update_size},
-    time,
+    support::time,
 };
 
 /// How many approval requests stay open after a higher version of the same kind (patch, minor or

@@ -3,7 +3,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::time;
+use crate::support::time;
 
 /// Half a year. The margin is wide because a higher version can have the older image: a maintained
 /// 1.x is often rebuilt after 2.0 was published.

@@ -7,7 +7,10 @@
 use std::{cell::OnceCell, cmp::Ordering};
 
 use belay_api::{
-    annotations::AnnotationKey, gates::WaitReason, limits, reasons::BlockedReason, target::Gate,
+    annotations::AnnotationKey,
+    limits,
+    reasons::BlockedReason,
+    target::{Gate, WaitReason},
 };
 use jiff::{SignedDuration, Timestamp, Zoned};
 
@@ -17,9 +20,9 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
-    block::Block,
     order::Order,
-    time,
+    stored::blocked::Block,
+    support::time,
     version::{Rank, TagPattern, Version, suffix},
 };
 

@@ -18,9 +18,8 @@ mod shortlist;
 mod update;
 
 use belay_api::{
-    gates::WaitReason,
     limits,
-    target::{CandidateStatus, Gate},
+    target::{CandidateStatus, Gate, WaitReason},
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

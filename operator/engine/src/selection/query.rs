@@ -11,12 +11,12 @@ use jiff::Timestamp;
 use super::{ListedVersion, RunningImage, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
-    deploy::DeployRequest,
     group::Group,
     history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
     order::Order,
     settings::Settings,
+    stored::deploy::DeployRequest,
     version::{
         TagParts, TagTemplate, Version, possible_tags,
         suffix::{SEPARATORS, is_commit},

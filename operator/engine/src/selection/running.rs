@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
-    order::OrdinaryTags,
+    stored::chosen::OrdinaryTags,
     version::{Rank, TagParts, TagPattern, Version, suffix},
 };
 

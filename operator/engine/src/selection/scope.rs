@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::{ListedVersion, RunningVersion, Versions};
 use crate::{
     annotations::TargetSettings,
-    time,
+    support::time,
     version::{Rank, Version},
 };
 

@@ -17,8 +17,8 @@ use super::{
     scope::Scope,
 };
 use crate::{
-    annotations::TargetSettings, approval::ApprovalState, block::Block, order::Order, text,
-    version::Version,
+    annotations::TargetSettings, approval::ApprovalState, order::Order, stored::blocked::Block,
+    support::text, version::Version,
 };
 
 /// How many tags one note names.

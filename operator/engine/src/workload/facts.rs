@@ -1,6 +1,6 @@
 //! The observed state of a workload: its annotations, its images and who owns them.
 //!
-//! Users save these facts for bug reports. A renamed field keeps its old name in that file.
+//! Users save these facts for bug reports.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,9 @@ use belay_api::{
     names::{IMAGE_FIELD_MANAGER, SELECTOR_FIELD_MANAGER},
 };
 use belay_ownership::{Entry, FieldPath, Operation, Ownership};
-use belay_workload::{AppliedContainers, is_setting, last_write_by_helm, loan::Loan};
+use belay_workload::{
+    AppliedContainers, is_setting, loan::Loan, stored::helm_upgrade::last_write_by_helm,
+};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 

@@ -26,8 +26,6 @@ enum Accident {
     Replaced,
     /// The same after `--accept-image`.
     Accepted,
-    /// The same with the post-renderer of version 0.1.1.
-    MarkedAfterwards,
     /// An upgrade without the post-renderer, of a chart with settings in the pod template.
     Forgotten,
     /// Two such upgrades of any other chart.
@@ -147,7 +145,6 @@ impl Sequence {
             Accident::Undone,
             Accident::Replaced,
             Accident::Accepted,
-            Accident::MarkedAfterwards,
             Accident::Forgotten,
             Accident::Reset,
             Accident::Recreated,
@@ -216,14 +213,6 @@ impl Sequence {
                 self.shop.work(1)?;
                 self.shop.members[index].reset_by_accident();
                 self.shop.members[index].lose_annotations();
-            }
-            Accident::MarkedAfterwards => {
-                member.reset_by_accident();
-                member.lose_annotations();
-                self.shop.work(2)?;
-                let member = &mut self.shop.members[index];
-                let mark = json!({ "images": [member.image()], "until": at(member.now) });
-                member.annotate("helm-upgrade", Some(&mark.to_string()));
             }
             Accident::Forgotten => {
                 member.reset_by_accident();

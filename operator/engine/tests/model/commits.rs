@@ -1,7 +1,7 @@
 //! A CI job deploys commits, which have no order of their own.
 
 use belay_engine::{
-    deploy::RefusalKind, observed::ReleaseLimit, plan::Lookup, workload::WorkloadKind,
+    observed::ReleaseLimit, plan::Lookup, stored::deploy::RefusalKind, workload::WorkloadKind,
 };
 use rstest::rstest;
 use serde_json::json;
@@ -85,7 +85,9 @@ fn set_image(web: &mut World, commit: &str) {
 
 fn accept_image(web: &mut World, commit: &str) {
     let images = [image(commit)];
-    let mark = json!({ "images": images, "accepted": images, "until": at(web.now + 900) });
+    let start = json!({ "time": at(web.now), "keeps": [web.image()] });
+    let mark =
+        json!({ "images": [], "accepted": images, "until": at(web.now + 900), "start": start });
     web.annotate("helm-upgrade", Some(&mark.to_string()));
     web.write_image("helm", &images[0]);
 }
@@ -190,7 +192,7 @@ fn a_new_commit_that_a_tool_writes_stays_and_its_old_one_is_repaired(
     assert_eq!(shop.outcome(), last);
 }
 
-/// Belay 0.4.0 may have deleted the Release of the commit that a job gives Helm for ever.
+/// A job gives Helm the same commit for ever, and its Release may have been deleted.
 #[rstest]
 fn helms_commit_is_repaired_however_many_have_followed(#[values(false, true)] is_deleted: bool) {
     let commits @ [first, ..] = COMMITS[1];

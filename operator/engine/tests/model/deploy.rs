@@ -1,10 +1,12 @@
 //! A person chooses the version with `kubectl release deploy`.
 
 use belay_engine::{
-    deploy::{DeployRequest, RefusalKind},
     history::is_refused,
-    hold::HoldRecord,
     plan::foresee_deploy,
+    stored::{
+        deploy::{DeployRequest, RefusalKind},
+        held_by::HoldRecord,
+    },
 };
 use rstest::rstest;
 

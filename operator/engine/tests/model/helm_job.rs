@@ -1,8 +1,8 @@
 //! A CI job lets Helm deploy each commit, and undoes the upgrade if Belay finds that it has failed.
 
 use belay_engine::{
-    deploy::RefusalKind,
     plan::{HelmForecast, foresee_helm_deploy},
+    stored::deploy::RefusalKind,
     workload::WorkloadKind,
 };
 use rstest::rstest;

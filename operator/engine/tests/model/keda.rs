@@ -5,7 +5,7 @@ use belay_engine::{
     observed::{
         ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, RefusalCause, Scaler, ScalerFacts,
     },
-    pause::PauseClaim,
+    stored::pause_owner::PauseClaim,
 };
 
 use crate::world::{World, at};

@@ -93,7 +93,6 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "accident Accepted",
     "accident Forgotten",
     "accident LateMember",
-    "accident MarkedAfterwards",
     "accident Recreated",
     "accident Replaced",
     "accident Reset",

@@ -3,9 +3,9 @@
 use std::{mem::replace, sync::Arc};
 
 use belay_engine::{
-    approval::Rejected,
     group::{Fingerprint, Group, Peer},
     plan::{Lookup, Plan, Step},
+    stored::rejected::Rejected,
 };
 
 use crate::{

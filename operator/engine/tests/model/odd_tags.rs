@@ -22,7 +22,7 @@ impl World {
         note.map_or("", |note| &note.message)
     }
 
-    /// Makes the record of a chosen tag look as Belay 0.3.0 wrote it.
+    /// Gives the record of a chosen tag its oldest shape.
     fn record_as_old_operator(&mut self, counts_as: &str) {
         self.rewrite_record(counts_as, None);
     }
@@ -166,7 +166,7 @@ fn a_ticket_that_an_older_belay_took_for_a_version_needs_one_command(
     assert_eq!(shop.outcome_of_release("1.0.2"), "1.0.2");
 }
 
-/// Belay 0.4.0 counted 1.0.0.2 as 1.0.0. It deployed 1.0.1 afterwards, but not 1.0.0.4.
+/// A stored record counts 1.0.0.2 as 1.0.0, so that 1.0.1 would follow it, but not 1.0.0.4.
 #[rstest]
 fn a_version_that_an_older_belay_cut_short_gets_no_new_kind_of_update_without_a_command(
     #[values(&["1.0.0.2"], &["1.0.0.2", "fix.login"])] chosen: &[&str],

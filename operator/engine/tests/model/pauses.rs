@@ -1,11 +1,15 @@
 //! Changes to pauses by the operator and by users, and the invariants of pauses.
 
-use belay_api::{conditions::find, gates::Verdict, release::ReleaseStatus, target::Note};
+use belay_api::{
+    conditions::find,
+    release::{ReleaseStatus, Verdict},
+    target::Note,
+};
 use belay_engine::{
     history::{is_refused, is_under_way},
     observed::{PauseKey, PauseKind, PauseRefused, RefusalCause, Scaler, ScalerFacts},
-    pause::PauseClaim,
     plan::{Intent, PauseIntent, Precondition},
+    stored::pause_owner::PauseClaim,
 };
 
 use crate::{

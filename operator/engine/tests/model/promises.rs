@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_api::{
     Release,
     conditions::{APPROVAL_REQUESTED, find},
-    gates::Verdict,
-    release::ReleaseStatus,
+    release::{ReleaseStatus, Verdict},
     rollback::RollbackStatus,
     target::{Gate, TargetStatus},
 };

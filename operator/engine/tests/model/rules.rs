@@ -2,15 +2,14 @@
 
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
-    gates::Verdict,
-    release::{Activation, ReleaseStatus},
+    release::{Activation, ReleaseStatus, Verdict},
     rollback::{InitiatorType, RollbackStatus},
     target::TargetStatus,
 };
 use belay_engine::{
-    block::Block,
     history::{is_group_rollback, is_refused, was_crashing},
     plan::{ApplyReason, Intent, Plan, Step},
+    stored::blocked::Block,
     workload::WorkloadKind,
 };
 

@@ -2,7 +2,7 @@
 
 use belay_api::{
     conditions::{find, status as status_of},
-    gates::Verdict,
+    release::Verdict,
     target::Gate,
 };
 use belay_engine::{

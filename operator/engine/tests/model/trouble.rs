@@ -1,6 +1,6 @@
 //! Fixed scenarios of a bad day: outages, wrong settings, crash loops, and slow pods.
 
-use belay_api::{conditions::find, gates::Verdict};
+use belay_api::{conditions::find, release::Verdict};
 use belay_engine::history::{condition, has_ended};
 use rstest::rstest;
 

@@ -13,11 +13,14 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{gates::Verdict, release::ReleaseStatus, rollback::InitiatorType};
+use belay_api::{
+    release::{ReleaseStatus, Verdict},
+    rollback::InitiatorType,
+};
 use belay_engine::{
-    block::MIGRATION_ORDINAL,
     history::is_group_rollback,
     plan::{Plan, Step, foresee_rollback},
+    stored::blocked::MIGRATION_ORDINAL,
     workload::WorkloadKind,
 };
 

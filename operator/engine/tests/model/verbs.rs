@@ -7,7 +7,7 @@ use belay_api::{
     rollback::{Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
     target::Gate,
 };
-use belay_engine::approval::Approved;
+use belay_engine::stored::approved::Approved;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::{

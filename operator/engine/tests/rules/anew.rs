@@ -1,7 +1,10 @@
 //! Another workload takes over a target. Either the workload is recreated, as by `helm uninstall`
 //! and `helm install`, or the older of two workloads is deleted.
 
-use belay_api::{annotations::AnnotationKey, gates::Verdict, release::ActivationWorkload};
+use belay_api::{
+    annotations::AnnotationKey,
+    release::{ActivationWorkload, Verdict},
+};
 use belay_engine::observed::Fact;
 use rstest::rstest;
 

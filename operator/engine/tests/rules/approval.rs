@@ -4,11 +4,11 @@ use belay_api::{
     AnnotationPrefix, annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate,
 };
 use belay_engine::{
-    approval::Approved,
     migration::JobState,
     notification::EventKind,
     observed::Fact,
     selection::{Shortlist, TagFilter},
+    stored::approved::Approved,
 };
 use rstest::rstest;
 

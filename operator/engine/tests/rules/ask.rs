@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{annotations::AnnotationKey, gates::Verdict};
+use belay_api::{annotations::AnnotationKey, release::Verdict};
 use belay_engine::selection::{ReleaseQuery, SourceQuery};
 use rstest::rstest;
 

@@ -6,9 +6,10 @@ use belay_api::conditions::find;
 use belay_engine::{
     Timestamp,
     analysis::{AnalysisFacts, AnalysisRunFacts, RunResult, Templates},
-    driver::{AnsweredCall, DeployState, DriverAnswer, DriverRequest, Drivers, Journal},
+    driver::{AnsweredCall, DeployState, DriverAnswer, DriverRequest, Drivers},
     observed::PipelineFacts,
     plan::{Lookup, Plan, plan_pipeline},
+    stored::journal::Journal,
 };
 use serde_json::{Value, from_value, json};
 

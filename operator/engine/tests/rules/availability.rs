@@ -482,7 +482,7 @@ fn an_outage_stays_as_it_is_while_the_pods_are_unknown() {
 }
 
 #[rstest]
-fn an_outage_that_an_earlier_belay_has_announced_gets_only_its_all_clear(
+fn an_announced_outage_without_its_note_gets_only_its_all_clear(
     #[values(0, 600)] goes_on_for: i64,
     #[values(false, true)] is_repaired: bool,
 ) {

@@ -4,8 +4,9 @@ use std::{mem::take, sync::Arc};
 
 use belay_api::{Release, rollback::InitiatorType, target::Gate};
 use belay_engine::{
-    history::{Began, Cause, activations},
+    history::activations,
     observed::Fact,
+    stored::run_causes::{Began, Cause},
 };
 use rstest::rstest;
 

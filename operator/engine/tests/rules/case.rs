@@ -8,12 +8,11 @@ use std::{
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, Release, Rollback, Signature, TargetName,
     annotations::AnnotationKey,
-    gates::Verdict,
     names::release_name,
     reasons::ActiveReason,
     release::{
         Activation, ContainerImage, PreviousRelease, ReleaseConfig, ReleaseFields, ReleaseRef,
-        ReleaseStatus, Revision,
+        ReleaseStatus, Revision, Verdict,
     },
     rollback::{DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
     target::TargetStatus,

@@ -1,7 +1,7 @@
 //! Garbage collection of Releases and Rollbacks.
 
 use belay_api::{
-    gates::Verdict,
+    release::Verdict,
     rollback::InitiatorType::{System, User},
 };
 use belay_engine::{observed::ReleaseLimit, plan::Step};

@@ -1,6 +1,6 @@
 //! Pods that a kubelet has ended, and that their ReplicaSet has replaced.
 
-use belay_api::{annotations::AnnotationKey, gates::Verdict, reasons::AtFaultReason};
+use belay_api::{annotations::AnnotationKey, reasons::AtFaultReason, release::Verdict};
 use belay_engine::{history::reason, judge::PodFacts, observed::Fact};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};

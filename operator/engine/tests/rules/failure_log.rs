@@ -1,11 +1,11 @@
 //! When the operator reads the log of a failing version, which one, and for how long it keeps it.
 
-use belay_api::{annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType};
+use belay_api::{annotations::AnnotationKey, release::Verdict, rollback::InitiatorType};
 use belay_engine::{
-    failure_log::{FailureLog, FailureState, LogQuery, LogRecord},
     judge::PodFacts,
     observed::Fact,
     plan::{Lookup, Plan},
+    stored::failure_log::{FailureLog, FailureState, LogQuery, LogRecord},
 };
 use rstest::rstest;
 use serde_json::{Value, from_value, json};

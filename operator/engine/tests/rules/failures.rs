@@ -2,15 +2,15 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    gates::{Verdict, WaitReason},
     reasons::BlockedReason,
-    target::Gate,
+    release::Verdict,
+    target::{Gate, WaitReason},
 };
 use belay_engine::{
-    block::{Block, BlockBound},
     judge::{ContainerFacts, PodFacts, ReplicaFailure},
     observed::{Fact, ImageAnswer, RefusalCause},
     plan::{Lookup, Step},
+    stored::blocked::{Block, BlockBound},
 };
 use rstest::rstest;
 
@@ -439,7 +439,6 @@ fn a_rollback_returns_to_an_allowed_version_that_has_become_healthy(#[case] allo
     assert_eq!(case.live(), image(allowed));
 }
 
-/// Earlier versions of Belay left the block in place.
 #[test]
 fn a_stored_block_of_a_version_that_has_become_healthy_ends() {
     let mut case = Case::new();

@@ -1,7 +1,9 @@
 //! Targets that follow the digest of one tag. A letter stands for a digest.
 
 use belay_api::{
-    annotations::AnnotationKey, gates::WaitReason, rollback::InitiatorType::User, target::Gate,
+    annotations::AnnotationKey,
+    rollback::InitiatorType::User,
+    target::{Gate, WaitReason},
 };
 use belay_engine::{
     history::label,

@@ -206,26 +206,30 @@ fn a_hold_stops_no_repair(#[case] hold: &str, #[case] reason: &str) {
     assert_eq!(case.reason("Held").as_deref(), Some(reason));
 }
 
-fn mark(case: &mut Case, version: &str, seconds: i64) {
-    let mark = serde_json::json!({ "images": [image(version)], "until": at(case.now + seconds) });
+/// `belay` marks an upgrade whose rollback would restore the `restorable` version.
+fn mark(case: &mut Case, restorable: Option<&str>, accepted: Option<&str>) {
+    let mark = serde_json::json!({
+        "images": Vec::from_iter(restorable.map(image)),
+        "accepted": Vec::from_iter(accepted),
+        "until": at(case.now + 60),
+        "start": { "time": at(case.now), "keeps": [case.live()], "atomic": true },
+    });
     case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
 }
 
 #[rstest]
-#[case::marked("helm", "1.0.0", 0, true)]
-#[case::after_the_upgrade("helm", "1.0.0", -1, false)]
-#[case::another_image("helm", OTHER, 60, false)]
-#[case::a_person("kubectl-set", "1.0.0", 60, false)]
+#[case::marked("helm", "1.0.0", true)]
+#[case::another_image("helm", OTHER, false)]
+#[case::a_person("kubectl-set", "1.0.0", false)]
 fn a_marked_accident_is_repaired_at_once_and_every_time(
     #[case] manager: &str,
     #[case] marked: &str,
-    #[case] seconds: i64,
     #[case] is_accident: bool,
     #[values(None, Some(60))] healthy: Option<i64>,
 ) {
     let mut case = Case::moved(120, healthy);
     for _ in 0..5 {
-        mark(&mut case, marked, seconds);
+        mark(&mut case, Some(marked), None);
         case.write(manager, false, &image("1.0.0"));
         assert_eq!(writes_workload(&case.work(0)), is_accident);
         case.work(10);
@@ -516,7 +520,7 @@ fn a_change_in_mid_rollout_ends_it_at_once_without_a_rollback() {
     assert!(case.rollbacks().is_empty(), "{steps:?}");
     let last = case.last("v1.1.0");
     assert_eq!(last.changed_by(), Some("kubectl-edit"));
-    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Superseded));
+    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::release::Verdict::Superseded));
     assert_eq!(case.status().active, Some(name_of(OTHER)), "what runs is recorded");
 }
 
@@ -555,10 +559,7 @@ fn an_image_that_admission_rewrote_is_followed() {
 
 /// An upgrade with `--accept-image` and `--atomic`, whose rollback would restore 1.0.0.
 fn accept(case: &mut Case, version: &str) {
-    let mark = serde_json::json!({
-        "images": [image("1.0.0")], "accepted": [image(version)], "until": at(case.now + 60),
-    });
-    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
+    mark(case, Some("1.0.0"), Some(&image(version)));
     case.write("helm", false, &image(version));
 }
 
@@ -646,8 +647,7 @@ fn an_accepted_repository_is_recorded_and_brought_up_to_date(
     let latest = format!("{repository}:1.1.0");
     let answer = case.registry[&image("1.1.0")].clone();
     case.registry.insert(latest.clone(), answer);
-    let mark = serde_json::json!({ "images": [], "accepted": [moved], "until": at(case.now) });
-    case.annotate(AnnotationKey::HelmUpgrade, &mark.to_string());
+    mark(&mut case, None, Some(&moved));
     case.write("helm", false, &moved);
     case.work(HOUR);
     assert_eq!(case.live(), latest);

@@ -304,7 +304,7 @@ fn a_change_right_after_the_first_verdict_is_stated() {
     assert!(message.ends_with(&format!("{CHANGED} v1.0.0 was last healthy")), "{message}");
 }
 
-/// Belay 0.6 has included restarts in its hash, which therefore matches nothing today.
+/// A hash without `ordinal` includes restarts, and therefore matches nothing.
 #[test]
 fn a_restart_under_an_earlier_belay_is_no_change() {
     let mut case = installed();

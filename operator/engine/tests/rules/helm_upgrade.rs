@@ -1,7 +1,7 @@
 //! How the operator reacts to an upgrade with `belay`, and to the rollback of that upgrade.
 
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType};
-use belay_workload::{UpgradeMark, UpgradeStart};
+use belay_workload::stored::helm_upgrade::{UpgradeMark, UpgradeStart};
 use rstest::rstest;
 
 use crate::{
@@ -41,7 +41,7 @@ fn mark(case: &mut Case, flags: &str, accepted: Option<&str>) {
         accepted: accepted.map(image).into_iter().collect(),
         unguarded: accepted.map(image).into_iter().collect(),
         until: at(case.now + 900),
-        start: Some(start),
+        start,
     };
     case.annotate(AnnotationKey::HelmUpgrade, &mark.to_annotation());
 }
@@ -151,7 +151,7 @@ fn undoing_a_move_to_another_registry_restores_the_image_that_ran(
     let mut mark =
         UpgradeMark::parse(&case.workload().annotations["belay.dev/helm-upgrade"]).unwrap();
     mark.accepted = [moved.clone()].into();
-    mark.start.as_mut().unwrap().keeps = [earlier.clone()].into();
+    mark.start.keeps = [earlier.clone()].into();
     case.annotate(AnnotationKey::HelmUpgrade, &mark.to_annotation());
 
     case.write("helm", true, &moved);
@@ -227,7 +227,7 @@ fn the_operator_closes_the_guard(#[case] events: &[Event], #[case] is_open: bool
 }
 
 #[test]
-fn the_operator_closes_a_guard_that_an_earlier_belay_has_left_open() {
+fn the_operator_closes_the_guard_of_a_mark_without_a_start() {
     let mut case = Case::moved(120, Some(60));
     let images = [image("1.1.0")];
     let mark = serde_json::json!({

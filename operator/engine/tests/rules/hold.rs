@@ -1,11 +1,11 @@
 //! Hold and allow.
 
 use belay_api::{
-    AnnotationPrefix, annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType,
+    AnnotationPrefix, annotations::AnnotationKey, release::Verdict, rollback::InitiatorType,
     target::Gate,
 };
-use belay_engine::{
-    hold::HoldRecord,
+use belay_engine::stored::{
+    held_by::HoldRecord,
     hold_log::{self, LoggedHold},
 };
 use rstest::rstest;

@@ -7,8 +7,8 @@ use belay_engine::{
         ClaimFacts, Fact, HpaFacts, PauseKey, PauseKind, PauseRefused, RefusalCause, Scaler,
         ScalerFacts,
     },
-    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step},
+    stored::pause_owner::PauseClaim,
 };
 
 use crate::case::{Case, at};

@@ -2,7 +2,7 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    gates::ForgeBudget::{self, Exhausted, Low},
+    target::ForgeBudget::{self, Exhausted, Low},
 };
 use belay_engine::observed::{Fact, SourceAnswer};
 use rstest::rstest;

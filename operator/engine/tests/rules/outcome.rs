@@ -1,9 +1,12 @@
 //! Helpers that read the results of a test.
 
 use belay_api::{
-    Release, Rollback, conditions::find, gates::Verdict, release::Activation, target::Gate,
+    Release, Rollback,
+    conditions::find,
+    release::{Activation, Verdict},
+    target::Gate,
 };
-use belay_engine::block::Block;
+use belay_engine::stored::blocked::Block;
 
 use crate::case::{Case, name_of};
 

@@ -1,6 +1,6 @@
 //! Transient failures.
 
-use belay_api::{annotations::AnnotationKey, gates::Verdict};
+use belay_api::{annotations::AnnotationKey, release::Verdict};
 use belay_engine::{
     judge::{ContainerFacts, PodFacts},
     neighbours,

@@ -1,6 +1,9 @@
 //! How the registry's response for a candidate's image is handled.
 
-use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
+use belay_api::{
+    annotations::AnnotationKey,
+    target::{Gate, WaitReason},
+};
 use belay_engine::{
     history::images,
     observed::{Fact, ImageAnswer},

@@ -131,7 +131,7 @@ fn containers_of_one_repository_keep_their_variants(
 }
 
 #[test]
-fn a_target_that_an_earlier_version_refused_moves_only_after_hold_and_resume() {
+fn a_target_with_a_stored_refusal_moves_only_after_hold_and_resume() {
     let mut case = Case::with_assets("1.0.0");
     case.serve_assets("1.1.0", 'c');
     let stalled = json!({

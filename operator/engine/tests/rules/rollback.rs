@@ -2,8 +2,8 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    gates::Verdict,
     reasons::{BlockedReason, Rejection},
+    release::Verdict,
     rollback::{
         Driver,
         InitiatorType::{System, User},

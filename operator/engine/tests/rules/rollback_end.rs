@@ -1,6 +1,6 @@
 //! How Rollbacks end.
 
-use belay_api::{gates::Verdict, rollback::InitiatorType::User, target::Gate};
+use belay_api::{release::Verdict, rollback::InitiatorType::User, target::Gate};
 use rstest::rstest;
 
 use crate::{

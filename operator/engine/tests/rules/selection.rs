@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, gates::WaitReason, reasons::BlockedReason, target::Gate};
+use belay_api::{
+    AnnotationPrefix,
+    reasons::BlockedReason,
+    target::{Gate, WaitReason},
+};
 use belay_engine::{
     annotations::{
         AnnotatedWorkload, EnabledFeatures, LiveContainer, ParsedAnnotations, TargetSettings,
         parse_annotations,
     },
-    block::{Block, BlockBound},
     selection::{
         ListedVersion, MissingImage, RunningImage, Selection, SelectionContext, Versions, select,
     },
+    stored::blocked::{Block, BlockBound},
 };
 use belay_workload::AppliedContainers;
 use rstest::rstest;

@@ -10,23 +10,26 @@ use belay_api::{
 };
 use belay_engine::{
     Timestamp,
-    approval::Approved,
-    block::Block,
-    deploy::{Chosen, DeployRequest},
-    digests::Digests,
-    failure_log::{FailureLog, FailureState},
     group::{Group, Peer},
-    healthy_template::HealthyTemplate,
-    history::Cause,
-    hold::HoldRecord,
-    hold_log::LoggedHold,
-    judge::Comparison,
     legacy::template_change,
-    migration::MigrationRecord,
     observed::{Fact, ImageAnswer, SourceAnswer, TargetRecord, WorkloadFacts},
     selection::{Pin, Versions},
+    stored::{
+        approved::Approved,
+        blocked::Block,
+        chosen::Chosen,
+        comparison::Comparison,
+        deploy::DeployRequest,
+        digests::Digests,
+        failure_log::{FailureLog, FailureState},
+        healthy_template::HealthyTemplate,
+        held_by::HoldRecord,
+        hold_log::LoggedHold,
+        migration::MigrationRecord,
+        run_causes::Cause,
+    },
 };
-use belay_workload::UpgradeMark;
+use belay_workload::stored::helm_upgrade::UpgradeMark;
 use rstest::rstest;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};

@@ -177,7 +177,7 @@ fn what_runs_becomes_the_baseline_once_it_is_complete(
         let healthy = belay_api::conditions::find(&healthy.conditions, "Healthy").cloned().unwrap();
         assert_eq!((healthy.status.as_str(), healthy.reason.as_str()), ("Unknown", "ScaledToZero"));
     } else {
-        assert_eq!(case.verdict("v1.0.0"), Some(belay_api::gates::Verdict::Healthy));
+        assert_eq!(case.verdict("v1.0.0"), Some(belay_api::release::Verdict::Healthy));
     }
 }
 

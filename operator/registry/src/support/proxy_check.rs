@@ -13,7 +13,6 @@ use std::{
 };
 
 use belay_connect::error_chain;
-use belay_engine::stored::PROXY_REFUSES_PASSWORD;
 use http::StatusCode;
 use tokio::{sync::Mutex, time::Instant};
 
@@ -25,7 +24,7 @@ const REFUSALS: [&str; 2] = ["proxy authorization required", "credentials not ac
 const RETRY_AFTER: Duration = Duration::from_mins(15);
 
 #[derive(Debug, thiserror::Error)]
-#[error("{PROXY_REFUSES_PASSWORD}")]
+#[error("the proxy has refused the password (407)")]
 pub struct RefusedPassword {
     /// The host for which the proxy has refused it. That is another than the request's own, if an
     /// earlier refusal has kept the request from being sent.

@@ -2,8 +2,6 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-#[expect(deprecated, reason = "earlier versions export these names here")]
-pub use crate::deprecated::TargetState;
 use crate::{
     limits,
     reasons::{
@@ -66,8 +64,7 @@ named_values! {
     }
 }
 
-// The following conditions of a Release are constants, because they were added after
-// `ReleaseCondition` was released. A new variant would break programs that match it exhaustively.
+// Only some Releases have the following conditions.
 
 /// The Release condition that says whether the last activation's AnalysisRuns were created.
 pub const ANALYSIS_STARTED: &str = "AnalysisStarted";
@@ -269,8 +266,8 @@ states! {
     }
 }
 
-/// Implements [`State`] for the reasons of one condition. This is for conditions that were added
-/// after their kind's enum was released, because that enum cannot get new variants.
+/// Implements [`State`] for the reasons of one condition. This is for conditions that are not in
+/// their kind's enum.
 macro_rules! single_condition_state {
     ($type:ident, $reason:ident) => {
         impl State for $reason {
@@ -313,44 +310,7 @@ single_condition_state!(AVAILABLE, AvailableReason);
 single_condition_state!(AT_FAULT, AtFaultReason);
 single_condition_state!(APPROVAL_REQUESTED, ApprovalRequestedReason);
 
-/// Implements [`State`] for notes, whose type and reason are the same word.
-macro_rules! note_state {
-    ($name:ident) => {
-        impl State for $name {
-            fn all() -> Vec<Self> {
-                Self::ALL.to_vec()
-            }
-
-            fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue> {
-                // Both must name a note. The type decides which one it is.
-                parse::<Self>(reason)?;
-                parse(condition_type)
-            }
-
-            fn condition_type(self) -> &'static str {
-                self.as_str()
-            }
-
-            fn reason(self) -> &'static str {
-                self.as_str()
-            }
-
-            fn describe(self) -> &'static str {
-                NamedValue::describe(self)
-            }
-
-            fn next_steps(self) -> &'static [&'static str] {
-                NamedValue::next_steps(self)
-            }
-
-            fn is_reserved(self) -> bool {
-                Self::RESERVED.contains(&self)
-            }
-        }
-    };
-}
-
-pub(crate) use {note_state, states};
+pub(crate) use states;
 
 /// Finds the condition of a type. The API server ensures that types are unique.
 pub fn find<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a Condition> {

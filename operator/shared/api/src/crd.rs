@@ -39,13 +39,8 @@ pub fn names() -> [&'static str; 4] {
     ]
 }
 
-/// Returns the schema version of a CRD from the API server. It is `None` if the annotation is
+/// Returns the schema version in a CRD's metadata. It is `None` if the annotation is
 /// missing or invalid, and the CRD then counts as outdated.
-pub fn schema_version(crd: &CustomResourceDefinition, prefix: &AnnotationPrefix) -> Option<u32> {
-    schema_version_in(&crd.metadata, prefix)
-}
-
-/// Like [`schema_version`], for a caller who has read only the CRD's metadata.
 pub fn schema_version_in(metadata: &ObjectMeta, prefix: &AnnotationPrefix) -> Option<u32> {
     let annotations = metadata.annotations.as_ref()?;
     annotations.get(&prefix.key(AnnotationKey::Schema))?.parse().ok()
@@ -184,7 +179,7 @@ mod tests {
     ) {
         let prefix: AnnotationPrefix = "example.com".parse().unwrap();
         let mut crd = all(&prefix).remove(0);
-        assert_eq!(schema_version(&crd, &prefix), Some(SCHEMA_VERSION));
+        assert_eq!(schema_version_in(&crd.metadata, &prefix), Some(SCHEMA_VERSION));
 
         match text {
             Some(text) => {
@@ -192,8 +187,8 @@ mod tests {
             }
             None => crd.annotations_mut().clear(),
         }
-        assert_eq!(schema_version(&crd, &prefix), expected);
-        assert_eq!(schema_version(&crd, &AnnotationPrefix::default()), None);
+        assert_eq!(schema_version_in(&crd.metadata, &prefix), expected);
+        assert_eq!(schema_version_in(&crd.metadata, &AnnotationPrefix::default()), None);
     }
 
     fn remove_descriptions(value: &mut Value) {

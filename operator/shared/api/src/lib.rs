@@ -7,15 +7,13 @@
 //! Every set of values is an enum. An enum that may get new values is `#[non_exhaustive]`, and has
 //! methods that tell programs how to treat each value. A status may hold values from a newer
 //! operator, so status fields use [`Open`].
-
-#![warn(missing_docs)]
+//!
+//! This crate is internal to Belay's programs. Its items may change in any version.
 
 pub mod annotations;
 pub mod conditions;
 pub mod crd;
-mod deprecated;
 pub mod duration;
-pub mod gates;
 pub mod limits;
 pub mod names;
 mod next_step;
@@ -30,21 +28,6 @@ pub mod shell;
 #[path = "release_target/mod.rs"]
 pub mod target;
 pub mod values;
-
-/// Deprecated: see [`target::EventReason`].
-pub mod events {
-    #[expect(deprecated, reason = "earlier versions export these names here")]
-    pub use crate::deprecated::EventReason;
-}
-
-/// Deprecated: the enums of [`target`] have all of these values.
-pub mod extra {
-    #[expect(deprecated, reason = "earlier versions export these names here")]
-    pub use crate::deprecated::{
-        AnyEventReason, AnyGate, AnyNote, AnyStalledReason, ExtraEventReason, ExtraGate, ExtraNote,
-        ExtraProgressingReason, ExtraStalledReason,
-    };
-}
 
 pub use crate::{
     annotations::AnnotationPrefix,

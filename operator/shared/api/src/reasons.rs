@@ -5,8 +5,6 @@
 //! holds the next steps that Belay suggests, and `[reserved]` marks a value that the schema allows
 //! but this version never writes.
 
-#[expect(deprecated, reason = "earlier versions export these names here")]
-pub use crate::deprecated::{Note, ProgressingReason, StalledReason};
 use crate::{
     next_step::{
         ADD_CAPACITY, FORCE,
@@ -51,8 +49,6 @@ named_values! {
     "reason of Healthy";
     /// Reasons of a Release's `Healthy`, the verdict on its current or last activation.
     pub enum HealthyReason {
-        /// Unknown: it was never active.
-        [reserved] NotActivated = "NotActivated",
         /// Unknown: its rollout is in progress.
         Rolling = "Rolling" => [Watch],
         /// Unknown: its rollout succeeded, and its pods must stay available for the `bake` time.
@@ -169,11 +165,6 @@ named_values! {
         Valid = "Valid",
         /// False: an annotation is invalid; its previous value still applies.
         Unparsable = "Unparsable" => [Advice("correct the annotation that the message names")],
-        /// False: a workload that Belay follows has its target, so the operator alone decides.
-        [reserved] OperatorOwned = "OperatorOwned"
-            => [Advice("remove the annotations from the Release")],
-        /// False: two Releases say that they are active, and the newer activation is another's.
-        [reserved] Superseded = "Superseded",
     }
 }
 
@@ -391,10 +382,9 @@ named_values! {
     }
 }
 
-// `AutomatedReason` cannot get new variants, because other programs may match it exhaustively.
 named_values! {
     "reason of Automated";
-    /// Further reasons of a policy's `Automated` and `RollbackBlocked`.
+    /// The reasons that a policy's `Automated` and `RollbackBlocked` share.
     pub enum PolicyProblem {
         /// The policy's Rollback would be rejected, because its driver is not available, lacks an
         /// option, or may not make the change. `Automated` is False, and `RollbackBlocked` is True
@@ -442,11 +432,9 @@ named_values! {
     }
 }
 
-// `TargetReadyReason` cannot get new variants, because other programs may match it exhaustively.
 named_values! {
     "reason of Ready";
-    /// Further reasons of a ReleaseTarget's `Ready`.
-    #[non_exhaustive]
+    /// Reasons of a ReleaseTarget's `Ready` that say nothing about the workload's state.
     pub enum PassiveReason {
         /// Unknown: `mode` is `observe`, or the namespace is not in `writeNamespaces`, so Belay
         /// neither changes nor judges the workload.

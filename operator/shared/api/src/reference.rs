@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use crate::{
     annotations::{AnnotationKey, DEFAULT_PREFIX, DefaultValue, Usage},
     conditions::{PolicyCondition, ReleaseCondition, RollbackCondition, TargetCondition},
-    gates::{ForgeBudget, Verdict, WaitReason},
     next_step::{NextStep, TARGET_PLACEHOLDER},
     reasons::{
         ActiveReason, AnalysisStartedReason, AnnotationsValidReason, ApprovalRequestedReason,
@@ -14,7 +13,8 @@ use crate::{
         ReleaseReadyReason, RollbackBlockedReason, RollbackRequiredReason, SucceededReason,
         TargetReadyReason,
     },
-    target::{EventReason, Gate, Note, ProgressingReason, StalledReason},
+    release::Verdict,
+    target::{EventReason, ForgeBudget, Gate, Note, ProgressingReason, StalledReason, WaitReason},
     values::NamedValue,
 };
 
@@ -364,7 +364,7 @@ mod tests {
         assert_names_reasons::<RollbackState>(&page, "Rollback (");
         assert_names_reasons::<PolicyState>(&page, "AutomatedRollbackPolicy (");
         assert_names_reasons::<TargetState>(&page, "ReleaseTarget (");
-        assert!(!page.contains("`OperatorOwned`"));
+        assert!(!page.contains("| `Allowed` |"), "it is reserved");
 
         let page = annotations_page();
         for annotation in AnnotationKey::of_workloads() {

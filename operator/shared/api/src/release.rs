@@ -8,11 +8,10 @@ use serde_json::{Value, json};
 
 use crate::{
     duration::Duration,
-    gates::Verdict,
     limits,
     names::Signature,
     schema::{self, RootSchema, immutable, rule, rule_at},
-    values::Open,
+    values::{Open, named_values},
 };
 
 /// The top-level fields of a Release, which has `config` instead of a spec.
@@ -371,6 +370,21 @@ pub struct ActivationWorkload {
     /// The workload's UID.
     #[schemars(length(min = 1, max = limits::UID))]
     pub uid: String,
+}
+
+named_values! {
+    "verdict";
+    /// The outcome of an activation (`status.activations[].verdict`).
+    pub enum Verdict {
+        /// It was judged healthy.
+        Healthy = "Healthy",
+        /// Its rollout or its bake failed.
+        Failed = "Failed",
+        /// It was rolled back before it was judged.
+        RolledBack = "RolledBack",
+        /// Another image took its place before it was judged.
+        Superseded = "Superseded",
+    }
 }
 
 /// The start of an activation's message if another field manager changed the image.

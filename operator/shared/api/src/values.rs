@@ -332,7 +332,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{annotations, conditions, gates, policy, reasons, rollback, target};
+    use crate::{annotations, conditions, policy, reasons, release, rollback, target};
 
     fn assert_round_trips<T>()
     where
@@ -382,7 +382,8 @@ mod tests {
                 ConditionStatus, ReleaseCondition, RollbackCondition, PolicyCondition,
                 TargetCondition,
             }
-            gates::{WaitReason, ForgeBudget, Verdict}
+            release::{Verdict}
+            target::{WaitReason, ForgeBudget}
             policy::{TriggerStatus}
             reasons::{
                 ActiveReason, HealthyReason, RollbackRequiredReason, BlockedReason,

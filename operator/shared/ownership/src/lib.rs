@@ -23,8 +23,8 @@
 //! The format is that of structured-merge-diff (`fieldpath/serialize.go`, KEP-555). Its less
 //! obvious rules are documented where they are implemented. No input causes a panic, and the `MAX_`
 //! constants limit every size.
-
-#![warn(missing_docs)]
+//!
+//! This crate is internal to Belay's programs. Its items may change in any version.
 
 pub mod claim;
 pub mod conflict;

@@ -10,7 +10,6 @@ mod containers;
 mod followed;
 pub mod image;
 mod kind;
-pub mod legacy;
 pub mod loan;
 mod managers;
 pub mod order;
@@ -18,8 +17,8 @@ pub mod placement;
 pub mod release;
 pub mod slim;
 mod spec;
+pub mod stored;
 mod text;
-mod upgrade_mark;
 pub mod version;
 
 pub use self::{
@@ -30,5 +29,4 @@ pub use self::{
     kind::{UnknownKind, WorkloadKind},
     managers::{is_gitops, is_helm, is_interactive_tool, is_kubectl},
     spec::{Spec, TemplatePodSpec},
-    upgrade_mark::{UpgradeMark, UpgradeStart, is_listed_as, last_write_by_helm},
 };

@@ -7,21 +7,19 @@ use belay_api::{
     target::Note,
 };
 
-use crate::{legacy, version::APPLICATION_REVISION};
+use crate::version::APPLICATION_REVISION;
 
 /// The type of a revision that was recorded from the running image, because no published release
 /// matched that image.
 pub const FROM_IMAGE: &str = "container_image";
 
-/// Part of the message of a Release's `Available`. Earlier versions of Belay read it.
-pub const DURING_FOREIGN_ROLLOUT: &str = "during a rollout that Belay did not begin";
-
 /// Whether the version's own pods were unavailable. If only the pods of another tool's rollout have
 /// never come up, nothing speaks against the version.
 pub fn has_lost_availability(status: &ReleaseStatus) -> bool {
     let Some(available) = find(&status.conditions, AVAILABLE) else { return false };
+    // A stored Release may lack the note, and have these words instead.
     let is_foreign = find(&status.conditions, Note::LostInForeignRollout.as_str()).is_some()
-        || legacy::was_in_foreign_rollout(&available.message);
+        || available.message.contains("during a rollout that Belay did not begin");
     is_false(available) && !is_foreign
 }
 

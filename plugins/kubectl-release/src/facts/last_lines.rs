@@ -5,8 +5,8 @@
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
     annotations::annotation,
-    failure_log::{FailureLog, FailureState, LogSource, LogSubject, has_log},
     history::{has_failed, last_activation, reason, tag},
+    stored::failure_log::{FailureLog, FailureState, LogSource, LogSubject, has_log},
 };
 use jiff::Timestamp;
 

@@ -8,10 +8,10 @@ use belay_api::{
     names::IMAGE_FIELD_MANAGER,
 };
 use belay_engine::{
-    annotations::{self, ContainerName, Source},
-    hold::{HoldRecord, stops_updates},
+    annotations::{self, ContainerName, Source, stops_updates},
     image::ImageRef,
     order::Order,
+    stored::held_by::HoldRecord,
     version::{TagPattern, VersionId},
     workload::{AppliedContainers, ContainerChoice, WorkloadKind, WorkloadObject},
 };

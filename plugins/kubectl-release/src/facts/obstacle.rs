@@ -105,7 +105,7 @@ fn describe_gated(candidate: &CandidateStatus) -> Option<GatedVersion> {
 
 /// Says why a candidate waits, if it does.
 pub fn describe_gate(candidate: &CandidateStatus) -> Option<String> {
-    let gate = candidate.gate()?;
+    let gate = candidate.gate.as_ref()?;
     Some(match candidate.message.as_deref() {
         None | Some("") => gate.to_string(),
         Some(message) if gate.known().is_none_or(needs_name) => format!("{gate}: {message}"),

@@ -43,7 +43,6 @@ impl RefusalTimer {
 
 #[cfg(test)]
 mod tests {
-    use belay_engine::stored::LACKS_PERMISSION;
     use rstest::rstest;
     use serde_json::json;
 
@@ -53,7 +52,6 @@ mod tests {
     #[case::a_policy("ApplyRefused", "unsigned", None, true)]
     #[case::rbac("ApplyRefused", "", Some("PermissionMissing"), false)]
     #[case::belays_own_rule("ApplyRefused", "", Some("RefusedByBelay"), false)]
-    #[case::rbac_under_an_operator_without_notes("ApplyRefused", LACKS_PERMISSION, None, false)]
     #[case::a_policy_for_jobs("MigrationCannotStart", "", Some("JobRefusedByAdmission"), true)]
     #[case::no_template_for_the_job("MigrationCannotStart", "", None, false)]
     #[case::another_stall("FieldConflict", "", None, false)]

@@ -5,15 +5,11 @@ use std::collections::BTreeMap;
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
     conditions::{find, is_false},
-    gates::Verdict,
-    release::Activation,
+    release::{Activation, Verdict},
 };
 use belay_engine::{
-    approval::Approved,
-    deploy::Chosen,
     history::{self, activations, revision},
-    hold::HoldRecord,
-    hold_log::LoggedHold,
+    stored::{approved::Approved, chosen::Chosen, held_by::HoldRecord, hold_log::LoggedHold},
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;

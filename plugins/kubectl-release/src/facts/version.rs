@@ -42,8 +42,8 @@ pub struct Build {
 
 impl Build {
     /// Returns an operator's build. `announced` is the `VERSION+COMMIT` on its Lease. The commit
-    /// counts only if that version is the Deployment's, because an older operator does not remove
-    /// the annotation.
+    /// counts only if that version is the Deployment's, because the annotation stays on the Lease
+    /// after its operator has been replaced.
     pub fn for_operator(version: String, announced: Option<&str>) -> Self {
         let commit = announced.and_then(|build| build.strip_prefix(&version)?.strip_prefix('+'));
         let commit = commit.filter(|hash| hash.bytes().all(|byte| byte.is_ascii_hexdigit()));

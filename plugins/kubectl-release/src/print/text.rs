@@ -1,7 +1,7 @@
 //! Lines made of styled spans. Every span is sanitized when it is printed, so no text from the
 //! cluster reaches the terminal unchecked.
 
-use belay_engine::commits;
+use belay_engine::support::commits;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{

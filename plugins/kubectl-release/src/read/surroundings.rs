@@ -4,8 +4,7 @@
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
-    annotations::annotation,
-    hold::stops_updates,
+    annotations::{annotation, stops_updates},
     judge::ReplicaFailure,
     migration::{JOB_LABEL, first_job_name},
     workload::WorkloadKind,

@@ -2,8 +2,8 @@
 
 use belay_api::{NextStep, Release, annotations::AnnotationKey, target::CandidateStatus};
 use belay_engine::{
-    approval::Rejected,
     history::{is_same_tag, name},
+    stored::rejected::Rejected,
 };
 use kube::{ResourceExt as _, api::Patch};
 use serde_json::json;

@@ -7,7 +7,7 @@ use belay_api::{
     annotations::AnnotationKey,
     shell::{ClusterFlags, quote},
 };
-use belay_engine::hold::HoldRecord;
+use belay_engine::stored::held_by::HoldRecord;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     ResourceExt as _,

@@ -1,7 +1,7 @@
 //! Identifies the user for the record of a rollback, a hold, an approval or a rejection.
 
 use belay_api::limits;
-use belay_engine::hold::HoldRecord;
+use belay_engine::stored::held_by::HoldRecord;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::{Api, api::PostParams};
 

@@ -1,7 +1,7 @@
 //! The lines of a plan about the Jobs that an update runs, or does not run.
 
 use belay_api::annotations::AnnotationKey;
-use belay_engine::{history::tag, migration::has_succeeded};
+use belay_engine::{history::tag, stored::migration::has_succeeded};
 
 use super::{plan::row, target::Target};
 use crate::{facts::helm::review::skipped_hook_of, print::text::Line};

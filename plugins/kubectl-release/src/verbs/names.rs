@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::{ReleaseTarget, TargetName};
-use belay_engine::{commits, history, workload::WorkloadKind};
+use belay_engine::{history, support::commits, workload::WorkloadKind};
 use kube::ResourceExt as _;
 
 use super::{

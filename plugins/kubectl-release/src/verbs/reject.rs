@@ -5,8 +5,8 @@
 
 use belay_api::{NextStep, Release, annotations::AnnotationKey};
 use belay_engine::{
-    approval::Rejected,
     history::{is_same_tag, tag},
+    stored::rejected::Rejected,
     version::VersionId,
 };
 use clap::Args;

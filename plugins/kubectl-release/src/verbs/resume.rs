@@ -7,7 +7,7 @@ use belay_api::{
     annotations::AnnotationKey,
     target::{CandidateStatus, Gate, StalledReason, TargetStatus},
 };
-use belay_engine::{annotations::annotation, block::Block, history::is_same_tag};
+use belay_engine::{annotations::annotation, history::is_same_tag, stored::blocked::Block};
 use clap::Args;
 use futures::TryStreamExt as _;
 use jiff::Timestamp;

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use belay_api::{
-    AnnotationPrefix, Open, Release, annotations::AnnotationKey, gates::Verdict,
-    release::Activation, shell::quote,
+    AnnotationPrefix, Open, Release,
+    annotations::AnnotationKey,
+    release::{Activation, Verdict},
+    shell::quote,
 };
 use belay_workload::{
     ContainerName,
@@ -172,8 +174,8 @@ pub fn how_to_restore(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Op
     });
     Some(format!(
         "if Helm undoes this upgrade, Belay's operator restores the version that runs now. If the \
-         operator is down, is 0.5.0 or older, or its writeNamespaces leaves this namespace out, \
-         then run `{}`. If a Deployment's progress deadline comes before Helm's --timeout, Helm \
+         operator is down, or its writeNamespaces leaves this namespace out, then run `{}`. \
+         If a Deployment's progress deadline comes before Helm's --timeout, Helm \
          may report that its rollback has failed although the version returns. Do not roll back \
          again in that case. A shorter --timeout avoids that error",
         commands.collect::<Vec<_>>().join(" && ")

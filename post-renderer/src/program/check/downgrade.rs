@@ -13,10 +13,7 @@ use belay_render_rules::{
     refusal::{Downgrade, Refusal},
     replicas::ApiKind,
 };
-use belay_workload::{
-    WorkloadKind,
-    annotations::{LastApply, Piped},
-};
+use belay_workload::{WorkloadKind, annotations::LastApply, stored::piped::Piped};
 use serde::Deserialize as _;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{ApplyMode, by_hand::Effect, chart_value::ChartValue, mark};
-use belay_workload::UpgradeMark;
+use belay_workload::stored::helm_upgrade::UpgradeMark;
 use serde_json::{Map, Value};
 
 use super::{ChartValueComment, Decisions, WorkloadAnnotations};

@@ -3,7 +3,7 @@
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     ApplyMode, history::PreviousObject, kept::Following, loan::LentImage, record::Record,
-    rollback::stripped_fields, rollout::Rollout,
+    rollback::stripped_fields,
 };
 
 use super::PodVerdicts;
@@ -104,17 +104,6 @@ fn may_lend(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> bool {
     let is_repaired = live.annotation(AnnotationKey::Repo).is_some()
         && !live.is_only_observed()
         && !pod.workload.is_only_observed();
-    // The operator of version 0.3.0 takes a lent image for Helm's. It would end its pause of KEDA
-    // in the middle of a rollout, or no longer know which container to follow. An accepted image
-    // ends that rollout anyway.
-    let is_rolling_out = live.rollout == Rollout::Unfinished
-        && !live.has_open_loan()
-        && !pod.verdicts.iter().any(|verdict| verdict.is_accepted);
-    let misleads_operator = is_rolling_out || live.is_followed_by_ownership();
 
-    is_upgrade
-        && !is_taken_over_early
-        && !run.settings.force_replace
-        && is_repaired
-        && !misleads_operator
+    is_upgrade && !is_taken_over_early && !run.settings.force_replace && is_repaired
 }

@@ -14,7 +14,10 @@ use belay_render_rules::{
     loan::LentImage,
     mark::{FollowedImage, WorkloadUpgrade},
 };
-use belay_workload::{ContainerName, UpgradeMark, last_write_by_helm};
+use belay_workload::{
+    ContainerName,
+    stored::helm_upgrade::{UpgradeMark, last_write_by_helm},
+};
 use serde_json::json;
 
 use super::{PodVerdicts, loans};

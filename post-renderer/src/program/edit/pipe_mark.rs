@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::replicas;
-use belay_workload::annotations::Piped;
+use belay_workload::stored::piped::Piped;
 use memchr::memmem::Finder;
 use serde_json::Map;
 

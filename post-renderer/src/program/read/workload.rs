@@ -16,10 +16,11 @@ use belay_render_rules::{
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer,
-    annotations::{LastApply, Piped, Source},
+    annotations::{LastApply, Source},
     image::ImageRef,
     is_helm, is_interactive_tool,
     order::Order,
+    stored::piped::Piped,
 };
 use serde_json::json;
 

@@ -46,7 +46,10 @@ async fn the_schemas_are_structural_and_versioned() -> Result<()> {
     for ours in crd::all(&prefix) {
         let name = ours.name_any();
         let live = api.get(&name).await?;
-        ensure!(crd::schema_version(&live, &prefix) == Some(crd::SCHEMA_VERSION), "{name}");
+        ensure!(
+            crd::schema_version_in(&live.metadata, &prefix) == Some(crd::SCHEMA_VERSION),
+            "{name}"
+        );
         let status = live.status.context("no status")?;
         let conditions = status.conditions.unwrap_or_default();
         let wrong =

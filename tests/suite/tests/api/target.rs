@@ -4,9 +4,8 @@ use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     NamedValue as _,
     conditions::State as _,
-    gates::WaitReason,
     reasons::BlockedReason,
-    target::{Gate, Note, TargetState},
+    target::{Gate, Note, TargetState, WaitReason},
 };
 use rstest::rstest;
 use serde_json::{Value, json};

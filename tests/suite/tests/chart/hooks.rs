@@ -83,7 +83,7 @@ async fn a_migration_stops_no_rollback(#[case] guard: &str) -> Result<()> {
     Ok(())
 }
 
-/// Version 0.4.0 of `belay` stored the image and the count in each revision of such a chart.
+/// A stored revision of such a chart may have the image and the count.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revision_with_a_count_needs_the_printed_command_and_no_later_one_does() -> Result<()> {
     let story = Story::autoscaled("warn", ",migrates=true").await?;

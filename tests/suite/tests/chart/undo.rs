@@ -22,8 +22,8 @@ impl Story {
         Ok(())
     }
 
-    /// `belay` lends no image during a rollout. The target's status does not show its end, because
-    /// it lags behind a repair, and because a rollback does not wait for the old pods to go.
+    /// The target's status does not show the end of a rollout, because it lags behind a repair, and
+    /// because a rollback does not wait for the old pods to go.
     pub(crate) async fn finishes_its_rollout(&self) -> Result<()> {
         self.kubectl("rollout status deploy/web --timeout=2m").await.map(drop)
     }
@@ -234,7 +234,7 @@ async fn needs_pod_the_guard_closes_after_an_accepted_image(#[case] way: Way) ->
     story.says(&format!("upgrade web CHART BELAY {ACCEPT} --set=tag=1.3.0")).await?;
     story.runs("1.3.0").await?;
     story.update("1.3.1").await?;
-    // The update itself has removed the mark, as an update by an earlier operator would.
+    // The update itself has removed the mark.
     assert_eq!(story.annotation("helm-upgrade").await?, "");
 
     // That revision has the accepted image.

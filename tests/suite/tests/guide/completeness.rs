@@ -5,9 +5,9 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
     AnnotationPrefix,
-    gates::*,
     reasons::*,
-    target::{EventReason, Gate, Note, ProgressingReason, StalledReason},
+    release::Verdict,
+    target::{EventReason, ForgeBudget, Gate, Note, ProgressingReason, StalledReason, WaitReason},
     values::NamedValue,
 };
 use belay_components::{Component, Components};

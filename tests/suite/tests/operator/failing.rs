@@ -4,7 +4,10 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use anyhow::{Result, ensure};
-use belay_api::{Release, gates::WaitReason, target::Gate};
+use belay_api::{
+    Release,
+    target::{Gate, WaitReason},
+};
 use belay_suite::operator::{Bed, Running, active, reason};
 use kube::api::ListParams;
 use serde_json::json;

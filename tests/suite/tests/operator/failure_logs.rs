@@ -1,7 +1,7 @@
 //! The log of a failed version is stored before its verdict, and no fault of it stops the rollback.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_engine::failure_log::FailureLog;
+use belay_engine::stored::failure_log::FailureLog;
 use belay_operator::admin::Inspect as _;
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::{

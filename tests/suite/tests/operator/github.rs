@@ -1,10 +1,7 @@
 //! GitHub's responses and outages.
 
 use anyhow::Result;
-use belay_api::{
-    gates::{ForgeBudget, WaitReason},
-    target::StalledReason,
-};
+use belay_api::target::{ForgeBudget, StalledReason, WaitReason};
 use belay_operator::config::AllowRules;
 use belay_suite::operator::{Bed, Wiring, condition};
 use belay_testkit::github::{LimitSettings, Matching, Reply, Rights, Times};

@@ -6,10 +6,7 @@ use std::sync::{
 };
 
 use anyhow::Result;
-use belay_api::{
-    gates::WaitReason,
-    target::{Gate, StalledReason},
-};
+use belay_api::target::{Gate, StalledReason, WaitReason};
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::objects::Workload;
 use belay_testkit::scripted::Seen;

@@ -2,7 +2,7 @@
 //! rules of the selection.
 
 use anyhow::Result;
-use belay_api::{gates::WaitReason, target::Gate};
+use belay_api::target::{Gate, WaitReason};
 use belay_suite::operator::{Bed, Wiring};
 
 use crate::support::{gated, polls, wait_for_release, wait_for_target};

@@ -5,6 +5,7 @@ mod access;
 mod down;
 mod failing;
 mod foreign;
+mod loan;
 mod modes;
 mod objects;
 mod old_server;

@@ -1,5 +1,5 @@
-//! What a pipeline with `--strict` or `--rollback-on-failure` could do with an earlier `belay`, it
-//! still can. Where it is refused, the printed steps work.
+//! What a pipeline with `--strict` or `--rollback-on-failure` can do. Where it is refused, the
+//! printed steps work.
 
 use std::fs;
 
@@ -65,10 +65,10 @@ const FLAGS: [&str; 3] = [
 ];
 
 /// Each change with what `belay` does under each of `FLAGS`: without a hook, with a hook after
-/// 0.4.0, and with a hook after 0.5.0.
+/// a revision with preserved images, and with a hook after one with stripped images.
 ///
 /// - `.` passes.
-/// - `x` is refused, because Helm's rollback would lack an image. 0.5.0 refused it too.
+/// - `x` is refused, because Helm's rollback would lack an image.
 ///
 /// The two changes in [`DOWNGRADES`] are refused first. Their signs hold with the running tag.
 const CHANGES: [([&str; 3], &str); 12] = [
@@ -91,13 +91,13 @@ const DOWNGRADES: [&str; 2] = ["--set=worker=sender", "--set=unfollowed=true --f
 
 const SCALE: &str = r#"patch deployment/cache --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#;
 
-/// `as_then` makes today's `belay` store what the earlier one did. Without a hook, both stripped.
+/// `as_then` has the flags of the upgrade that stores the deployed revision.
 #[rstest]
 #[case::without_a_hook(0, "", "")]
-#[case::after_0_4(1, "--set=hook=true", "--post-renderer-args=--mode=preserve")]
-#[case::after_0_5(2, "--set=hook=true", "")]
+#[case::after_preserving(1, "--set=hook=true", "--post-renderer-args=--mode=preserve")]
+#[case::after_stripping(2, "--set=hook=true", "")]
 #[tokio::test]
-async fn what_passed_still_passes(
+async fn only_what_helm_could_not_undo_is_refused(
     #[case] column: usize,
     #[case] values: &str,
     #[case] as_then: &str,

@@ -104,15 +104,15 @@ const NEEDS_THE_FLAG: Step = Warns("if you need to undo this upgrade");
 ])]
 #[case::during_a_rollout(&[
     Upgrade("5 stuck", DEFAULT, "till:2.0.0/5"), Kubectl("wait deployment/till --for=condition=Progressing"), UPDATE,
-    Refuses("7 stuck", ATOMIC, "Add --force-conflicts"),
     Upgrade("7 stuck", "--post-renderer belay --post-renderer-args=--strict --wait=legacy --dry-run=server", "till:2.1.0/5"),
     Warns("the version that belay keeps, 2.1.0, is still rolling out"),
-    Upgrade("7 stuck", STRICT, "till:2.1.0/7"), NEEDS_THE_FLAG, RETURNED,
+    Upgrade("7 stuck", STRICT, "till:2.1.0/7"), Silent, LENT, UNDO, Live("till:2.0.0/5"),
 ])]
 #[case::ownership_selects_the_container(&[
-    Upgrade("5 proxy", DEFAULT, "till:2.0.0/5"), UPDATE, Upgrade("7 proxy", STRICT, "till:2.1.0/7"), NEEDS_THE_FLAG, RETURNED,
+    Upgrade("5 proxy", DEFAULT, "till:2.0.0/5"), UPDATE, Upgrade("7 proxy", STRICT, "till:2.1.0/7"), Silent, LENT,
+    UNDO, Live("till:2.0.0/5"),
 ])]
-#[case::exhaustive_a_person_has_set_the_image(&[
+#[case::a_person_has_set_the_image(&[
     INSTALL, UPDATE, Kubectl("set image deployment/till app=till:2.1.1"),
     Upgrade("7", STRICT, "till:2.1.1/7"), NEEDS_THE_FLAG, Owners("till", "kubectl-set/Update"),
 ])]

@@ -14,8 +14,8 @@ use belay_api::{
 };
 use belay_engine::{
     observed::{ClaimFacts, PauseKey, PauseKind},
-    pause::PauseClaim,
     settings::Settings,
+    stored::pause_owner::PauseClaim,
 };
 use belay_ownership::{FieldPath, Identity, Ownership};
 use kube::api::ObjectMeta;

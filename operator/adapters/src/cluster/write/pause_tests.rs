@@ -4,9 +4,9 @@ use belay_api::annotations::PauseMode;
 use belay_clock::Clock;
 use belay_engine::{
     observed::RefusalCause,
-    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step},
     settings::Settings,
+    stored::pause_owner::PauseClaim,
 };
 use rstest::rstest;
 use serde_json::{Value, json};

@@ -10,13 +10,14 @@ use belay_api::limits::clip;
 use serde_json::{Value, json};
 
 use super::{
-    ApplicationSync, SyncAction, SyncBaseline,
+    ApplicationSync, SyncAction,
     sources::{current_revisions, describe_revisions, has_revisions},
     syncs::Syncs,
 };
 use crate::{
-    driver::{DeployState, DriverAnswer, DriverRequest, Journal},
-    json::{list, text},
+    driver::{DeployState, DriverAnswer, DriverRequest},
+    stored::journal::{Journal, SyncBaseline},
+    support::json::{list, text},
 };
 
 /// The longest quotation from the message of a running sync.

@@ -19,15 +19,18 @@ use serde_json::{Value, json};
 use self::{
     attempt::Attempt,
     sources::{
-        SourceRevisions, UnsuitableApplication, WantedRevision, current_revisions,
-        describe_revisions, match_revisions, sources,
+        UnsuitableApplication, WantedRevision, current_revisions, describe_revisions,
+        match_revisions, sources,
     },
     syncs::{Syncs, history_id},
 };
 use super::{
-    DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, MAX_DETAIL, ResolvedRollback,
+    DeployState, DriverAnswer, DriverRequest, InvalidOptions, MAX_DETAIL, ResolvedRollback,
 };
-use crate::json::{list, text};
+use crate::{
+    stored::journal::{Journal, SourceRevisions, SyncBaseline},
+    support::json::{list, text},
+};
 
 const APP_NAME: &str = "argocd_app_name";
 const APP_NAMESPACE: &str = "argocd_app_namespace";
@@ -48,21 +51,6 @@ pub struct ApplicationSync {
     chosen: Option<String>,
     /// The key and value of the annotation by which the Application's owner allows rollbacks.
     consent: (String, String),
-}
-
-/// The Application's state before an attempt. Part of the stored [`Journal`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct SyncBaseline {
-    attempt: i32,
-    /// The `targetRevision` of each source that Belay changes, as it was before the first attempt.
-    revisions: SourceRevisions,
-    /// Whether the sources have been set to the Release's revisions. Belay never sets them twice.
-    was_set: bool,
-    /// The start time of the last operation.
-    last_sync: String,
-    /// The ID of the last history entry.
-    last_history: Option<i64>,
 }
 
 /// The next step for an Application. Each write carries the answer to report if it succeeds.

@@ -4,15 +4,15 @@
 //! revision that went to the wrong one would deploy something that never ran, so Belay refuses
 //! every match that is not clear.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::json::{list, text};
-
-/// A `targetRevision` for some of an Application's sources, by the index of the source.
-pub(super) type SourceRevisions = BTreeMap<usize, String>;
+use crate::{
+    stored::journal::SourceRevisions,
+    support::json::{list, text},
+};
 
 /// A revision of the Release to roll back to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

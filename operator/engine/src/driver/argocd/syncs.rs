@@ -6,11 +6,11 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{
-    SyncBaseline,
-    sources::{SourceRevisions, has_revisions, sources},
+use super::sources::{has_revisions, sources};
+use crate::{
+    stored::journal::{SourceRevisions, SyncBaseline},
+    support::json::{list, text},
 };
-use crate::json::{list, text};
 
 /// The syncs of an Application during one attempt of a Rollback.
 pub(super) struct Syncs<'a> {

@@ -23,7 +23,7 @@ use crate::{
         Judgement, RolloutFailure, RolloutState, Trouble, TroubleKind,
         pods::{self, Restart},
     },
-    time,
+    support::time,
 };
 
 /// How far ahead a node's clock may be. A restart with a later timestamp is ignored until then.

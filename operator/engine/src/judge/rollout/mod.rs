@@ -19,7 +19,7 @@ use super::{
     pods::{self, EarlyFailure, Unready},
     stuck,
 };
-use crate::time;
+use crate::support::time;
 
 /// The timestamps of Kubernetes conditions are whole seconds.
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);

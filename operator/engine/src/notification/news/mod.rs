@@ -21,13 +21,13 @@ use super::{Event, EventKind, GithubSite};
 use crate::{
     advice::advice_for_change,
     annotations::annotation,
-    deploy::Chosen,
     group::Group,
     history::{activations, label, last_activation, name, open_activation, revision, tag},
-    migration::{has_succeeded, newer_schema_warning},
+    migration::newer_schema_warning,
     order::Order,
     settings::Settings,
-    text,
+    stored::{chosen::Chosen, migration::has_succeeded},
+    support::text,
     workload::facts::WorkloadFacts,
 };
 

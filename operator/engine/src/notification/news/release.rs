@@ -4,9 +4,8 @@ use belay_api::{
     Release,
     annotations::AnnotationKey,
     conditions::{APPROVAL_REQUESTED, is_false, is_true},
-    gates::Verdict,
     reasons::{ActiveReason, BlockedReason, HealthyReason, RollbackRequiredReason},
-    release::Activation,
+    release::{Activation, Verdict},
     rollback::Driver,
     target::{Gate, TargetStatus},
 };
@@ -16,13 +15,13 @@ use super::{NotifiedTarget, clip_cause, has_reason, rollback::stated_reason};
 use crate::{
     advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, Explanation, Placeholders, failure},
     annotations::{annotation, is_helm, is_kubectl},
-    approval::pinned_images,
     history::{
-        self, Began, activations, began, changed_by, condition, excuse, from_release_name,
-        has_ended, last_activation, name, open_activation, reason, succeeded_time, tag,
-        to_release_name, true_condition, verdict,
+        self, activations, began, changed_by, condition, excuse, from_release_name, has_ended,
+        last_activation, name, open_activation, reason, succeeded_time, tag, to_release_name,
+        true_condition, verdict,
     },
     notification::{Event, EventKind},
+    stored::{approved::pinned_images, run_causes::Began},
 };
 
 /// How the open activation of a Release has turned out.

@@ -4,15 +4,14 @@ use belay_api::{Release, annotations::AnnotationKey};
 
 use super::NotifiedTarget;
 use crate::{
-    block::Block,
     group::Peer,
     history::{
         has_ended, has_finished_rollout, is_healthy, is_under_way, last_activation,
         open_activation, tag,
     },
-    judge::Comparison,
     notification::{EventKind, Outlook, Situation},
     order::Order,
+    stored::{blocked::Block, comparison::Comparison},
     workload::facts::WorkloadFacts,
 };
 

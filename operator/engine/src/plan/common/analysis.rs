@@ -16,15 +16,15 @@ use belay_api::{
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use serde_json::json;
 
 use super::objects::{annotate_release, put_whole_condition, update_release};
 use crate::{
-    analysis::{AnalysisFacts, AnalysisSubject, CheckState, Checks, ListedChecks, TemplateQuery},
+    analysis::{AnalysisFacts, AnalysisSubject, ListedChecks, TemplateQuery},
     history::{History, condition, last_activation, true_condition},
     observed::WorkloadFacts,
     plan::{Lookup, Step, findings::Findings},
-    time,
+    stored::checks::{CheckState, Checks},
+    support::time,
 };
 
 /// How often Belay looks for corrected templates, counted in poll intervals.
@@ -57,7 +57,7 @@ impl History<'_> {
     /// The stored checks of a Release's last activation.
     fn checks(&self, release: &Release) -> Option<Checks> {
         let text = self.annotation(release, AnnotationKey::Checks)?;
-        let checks: Checks = serde_json::from_str(text).ok()?;
+        let checks = Checks::parse(text)?;
         (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
     }
 
@@ -196,7 +196,7 @@ impl History<'_> {
         // A template applies if it has all labels of the Release, apart from the pipeline's label.
         let mut labels = release.metadata.labels.clone().unwrap_or_default();
         labels.remove(&pipeline_label(&self.settings.prefix));
-        // Releases that earlier versions of Belay created lack this label.
+        // A stored Release may lack its target's label.
         if deployer != Deployer::Pipeline {
             labels.extend([self.target_label()]);
         }
@@ -223,7 +223,7 @@ impl History<'_> {
         if self.checks(release).as_ref() == Some(checks) {
             return None;
         }
-        Some(annotate_release(release, AnnotationKey::Checks, json!(checks).to_string()))
+        Some(annotate_release(release, AnnotationKey::Checks, checks.to_annotation()))
     }
 
     /// The lists that find a Release's templates: by its labels, by its selector, and the global

@@ -11,7 +11,7 @@ use belay_api::{
     rollback::RollbackStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     objects::write_release,
@@ -21,24 +21,16 @@ use crate::{
     annotations::annotation,
     history::{History, activations, has_ended, has_started, reason},
     plan::{Precondition, RecordKind, Step},
+    stored::saved_status::{REFUSED_PREFIX, StatusCopy},
 };
 
 /// In the controller's cache, this text replaces the annotation if its copy equals the status.
 const UP_TO_DATE: &str = "(up to date)";
-/// Stands before a copy that the API server has refused.
-const REFUSED_PREFIX: &str = "(refused) ";
 const UNDER_WAY_MESSAGE: &str =
     "it was under way when the backup was made; if it is still needed, roll back again";
 
-/// The annotation's value. The name distinguishes a restored object from a renamed copy.
-#[derive(Serialize, Deserialize)]
-struct StatusCopy<S> {
-    name: Option<String>,
-    status: S,
-}
-
 fn serialize_copy(metadata: &ObjectMeta, status: &impl Serialize) -> Option<String> {
-    serde_json::to_string(&StatusCopy { name: metadata.name.clone(), status }).ok()
+    StatusCopy { name: metadata.name.clone(), status }.to_annotation()
 }
 
 /// Makes a cached object smaller by dropping a copy that equals its status.
@@ -86,7 +78,7 @@ impl History<'_> {
         &self,
         metadata: &ObjectMeta,
     ) -> Option<serde_json::Result<S>> {
-        match serde_json::from_str::<StatusCopy<S>>(self.saved_text(metadata)?) {
+        match StatusCopy::<S>::parse(self.saved_text(metadata)?) {
             Ok(saved) if saved.name == metadata.name => Some(Ok(saved.status)),
             Ok(_) => None,
             Err(error) => Some(Err(error)),

@@ -21,7 +21,7 @@ use crate::{
         common::{denial, objects::put_condition},
         findings::Stall,
     },
-    time::whole_second,
+    support::time::whole_second,
 };
 
 /// The notes that explain another stall, and so end with it.

@@ -14,10 +14,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::{
-    block::Block,
-    digests::Digests,
     history::name,
     plan::{Precondition, RecordKind, Step},
+    stored::{blocked::Block, digests::Digests},
 };
 
 /// Replaces the condition of this type; its transition time stays if its status does.

@@ -30,7 +30,6 @@ use crate::{
     },
     observed::Automation,
     plan::{Precondition, Step},
-    stored::POLICY_WAITS,
 };
 
 /// The writes that a target's policies ask for.
@@ -80,7 +79,8 @@ impl fmt::Display for Obstacle {
             }
             Self::WaitsUntil(until) => write!(
                 f,
-                "a change of the pod template has not served for a bake, so {POLICY_WAITS} {}",
+                "a change of the pod template has not served for a bake, so the policy waits \
+                 until {}",
                 until.strftime("%H:%M UTC")
             ),
         }

@@ -21,7 +21,7 @@ use super::objects::put_condition;
 use crate::{
     history::{History, is_system, refusal, rollback_name, tag},
     plan::{PlannedEvent, Precondition, Step, findings::Findings},
-    time,
+    support::time,
 };
 
 /// How many attempts a Rollback gets before it fails, or counts as refused if it keeps trying.

@@ -5,9 +5,8 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    gates::WaitReason,
     shell::quote,
-    target::{Gate, Note},
+    target::{Gate, Note, WaitReason},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -17,7 +16,6 @@ use crate::{
     history::is_written_by_other,
     image::ImageRef,
     judge::RolloutState,
-    message::Message,
     observed::Accuracy,
     plan::{
         Rollout, deploy,
@@ -27,7 +25,7 @@ use crate::{
         target_view::Target,
     },
     selection::{Candidate, Obstacle, Selected, Selection},
-    time,
+    support::{message::Message, time},
 };
 
 /// How long a publisher may take to push all variants of a version.

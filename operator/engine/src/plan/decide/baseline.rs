@@ -29,7 +29,7 @@ use crate::{
         new_release::{Origin, create_release},
         target_view::{RankedTag, Target},
     },
-    time,
+    support::time,
     version::TagKind,
 };
 

@@ -6,8 +6,10 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
-    Duration, annotations::AnnotationKey, gates::WaitReason, reasons::BlockedReason,
-    target::EventReason,
+    Duration,
+    annotations::AnnotationKey,
+    reasons::BlockedReason,
+    target::{EventReason, WaitReason},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -17,20 +19,16 @@ use super::{
 };
 use crate::{
     advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE},
-    annotations::{is_helm, is_kubectl},
+    annotations::is_kubectl,
     history::{has_failed, is_known_to_fail, tag},
-    message::Message,
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
         group,
         target_view::{Replaced, Target},
     },
-    time,
+    support::{message::Message, time},
 };
 
-/// The post-renderer marks each `helm upgrade` in an annotation of the workload. That of version
-/// 0.1.1 may write its mark this long after Helm has written the image.
-const MARK_DELAY: SignedDuration = SignedDuration::from_secs(4);
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// How many times a day Belay repairs the image after a tool has reverted it, before the target
 /// stalls.
@@ -149,20 +147,8 @@ fn block_and_accept<'a>(
     change: &ForeignChange<'a>,
     findings: &mut Findings,
 ) -> Rule<'a, ChangeOutcome<'a>> {
-    let Replaced { release, activation, ended } = change.replaced;
+    let Replaced { release, activation, .. } = change.replaced;
     let to = target.live_version().tag;
-
-    // The post-renderer's mark may still arrive, and show that this was an accident. There is no
-    // need to wait if a mark has already shown that the image is wanted.
-    let mark_due = time::after_signed(ended, MARK_DELAY);
-    if is_helm(change.manager)
-        && target.why_image_is_wanted().is_none()
-        && !findings.is_due_or_wake(mark_due, target.now)
-    {
-        findings
-            .show_progress(Progress::ImageReverted, format!("{} put {to} back", change.manager));
-        return Continue(ChangeOutcome::Contested);
-    }
 
     let reason = if change.method == Method::Tool && !is_kubectl(change.manager) {
         BlockedReason::RolledBackByHelm

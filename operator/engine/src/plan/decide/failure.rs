@@ -38,7 +38,7 @@ use crate::{
         healthy_template::{noted_change, policy_waits_until, without_undone_change},
         target_view::Target,
     },
-    time,
+    support::time,
 };
 
 /// Rolls a failed update back once, or leaves it in place and stalls.

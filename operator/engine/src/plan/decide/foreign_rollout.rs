@@ -15,9 +15,11 @@ use crate::{
         healthy_template::with_change,
         target_view::Target,
     },
-    stored::FOREIGN_ROLLOUT,
-    time,
+    support::time,
 };
+
+/// The message of `Progressing`.
+const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
 
 /// Why an update must wait. The wait ends when the rollout has made no progress for the deadline,
 /// or its pods crash or cannot pull.

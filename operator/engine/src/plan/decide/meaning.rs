@@ -5,18 +5,19 @@
 //! must repair the first and respect the second. Every rule about such an image starts from
 //! [`Meaning`].
 
-use belay_api::{Release, gates::Verdict, reasons::ActiveReason};
+use belay_api::{Release, reasons::ActiveReason, release::Verdict};
 use belay_workload::{is_helm, is_kubectl, loan::BORROWER};
 use jiff::Timestamp;
 
 use crate::{
     history::{
-        Began, Cause, activations, condition, is_same, last_activation, name, open_activation,
-        previous_release, reason, verdict,
+        activations, condition, is_same, last_activation, name, open_activation, previous_release,
+        reason, verdict,
     },
     observed::FieldOwner,
     plan::target_view::{Replaced, Target, UNKNOWN_MANAGER},
-    time,
+    stored::run_causes::{Began, Cause},
+    support::time,
     version::{Rank, suffix::may_have_commit},
 };
 

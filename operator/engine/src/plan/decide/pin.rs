@@ -25,7 +25,7 @@ use crate::{
         source::{fixed_tag, registry},
         target_view::Target,
     },
-    time,
+    support::time,
     version::VersionId,
 };
 

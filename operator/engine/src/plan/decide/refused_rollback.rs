@@ -6,13 +6,13 @@
 
 use std::ops::ControlFlow::Continue;
 
-use belay_api::{Release, Rollback, gates::WaitReason, reasons::InProgressReason};
+use belay_api::{Release, Rollback, reasons::InProgressReason, target::WaitReason};
 
 use super::{Rule, decide_to_write};
 use crate::{
     history::{
-        Began, attempts, awaits_next_attempt, end_time, from_release_name, is_refused, is_same,
-        is_system, is_written_by_other, keeps_trying, last_activation, refusal, rollback_name, tag,
+        attempts, awaits_next_attempt, end_time, from_release_name, is_refused, is_same, is_system,
+        is_written_by_other, keeps_trying, last_activation, refusal, rollback_name, tag,
         to_release_name,
     },
     plan::{
@@ -21,6 +21,7 @@ use crate::{
         findings::{Findings, Stall},
         target_view::Target,
     },
+    stored::run_causes::Began,
 };
 
 /// Ends an automatic or a refused Rollback in favour of a person's.

@@ -4,13 +4,13 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use super::{Decision, Rule, decide_to_write, select};
 use crate::{
-    deploy::{DeployRequest, Refusal, TIME_TO_ANSWER},
     plan::{
         deploy::{self, Choice},
         findings::Findings,
         target_view::Target,
     },
-    time,
+    stored::deploy::{DeployRequest, Refusal, TIME_TO_ANSWER},
+    support::time,
 };
 
 /// `is_contested` says that somebody else has changed the image, or owns it.

@@ -6,7 +6,11 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, annotations::ImageCheck, gates::Verdict, release::Activation};
+use belay_api::{
+    Release,
+    annotations::ImageCheck,
+    release::{Activation, Verdict},
+};
 
 use super::{Decision, Reapply, Rule};
 use crate::{

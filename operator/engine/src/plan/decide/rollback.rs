@@ -8,9 +8,10 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
     Release, Rollback,
-    gates::{Verdict, WaitReason},
     reasons::{BlockedReason, InProgressReason, Rejection},
+    release::Verdict,
     rollback::{DEFAULT_TIMEOUT, Driver},
+    target::WaitReason,
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -30,7 +31,7 @@ use crate::{
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
     },
-    time,
+    support::time,
 };
 
 /// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.

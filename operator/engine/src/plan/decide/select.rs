@@ -7,18 +7,18 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     annotations::Source,
-    deploy::DeployRequest,
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
         approval, deploy,
         findings::{ClosedGate, Findings, Stall, describe_forbidden_registry},
         group, migration,
-        source::{fixed_tag, passed_over, poll_failure, registry, sightings::Sightings},
+        source::{fixed_tag, passed_over, poll_failure, registry},
         target_view::Target,
     },
     selection::{MissingImage, Selection, SelectionContext, Versions, select},
-    time,
+    stored::{deploy::DeployRequest, sightings::Sightings},
+    support::time,
 };
 
 /// How long a request of `deploy` waits for a source that neither answers nor fails.

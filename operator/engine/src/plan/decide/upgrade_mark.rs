@@ -11,11 +11,10 @@
 use std::collections::BTreeSet;
 
 use belay_api::{Release, annotations::AnnotationKey, reasons::BlockedReason};
-use belay_workload::UpgradeMark;
+use belay_workload::stored::helm_upgrade::UpgradeMark;
 use jiff::SignedDuration;
 
 use crate::{
-    block::Block,
     history::{activations, images, is_same, is_written_by_other, name, open_activation, tag},
     plan::{
         Step,
@@ -23,7 +22,8 @@ use crate::{
         findings::Findings,
         target_view::Target,
     },
-    time,
+    stored::blocked::Block,
+    support::time,
 };
 
 /// A Release might have no room for a larger mark. `belay` never writes one that large.
@@ -40,8 +40,11 @@ pub(super) fn maintain(target: &Target<'_>, findings: &mut Findings) -> Option<S
 /// Saves the mark on a Release, because `--force` replaces the workload and all its annotations.
 fn save(target: &Target<'_>, last: &UpgradeMark) -> Option<Step> {
     // A mark that is older than the workload would be ignored once it is saved, because it counts
-    // as that of a deleted workload. A mark without a start is from version 0.1.1.
-    let start = last.start.as_ref().filter(|start| start.time >= target.workload.created)?;
+    // as that of a deleted workload.
+    let start = &last.start;
+    if start.time < target.workload.created {
+        return None;
+    }
     let mut mark = last.clone();
 
     // An upgrade that cannot roll itself back is over once Helm has written the workload, unless an
@@ -75,8 +78,7 @@ fn close_guard(target: &Target<'_>, last: &UpgradeMark, findings: &mut Findings)
         return;
     };
     if mark.is_same_upgrade(last) {
-        // A mark of version 0.1.1 has no start, and means nothing once `until` has passed.
-        if mark.start.is_some() && target.runs_accepted(mark) {
+        if target.runs_accepted(mark) {
             return;
         }
         if target.now <= last.until {
@@ -134,7 +136,7 @@ pub(super) fn release_to_take_ownership_of<'a>(target: &Target<'a>) -> Option<&'
 
     let mut containers = target.settings.containers.iter();
     let is_recreated_by_helm = target.mark_on_workload().is_some_and(|mark| {
-        mark.time() <= target.workload.created
+        mark.start.time <= target.workload.created
             && containers.any(|container| mark.ran_at_start(target.live_image_of(container)))
             && activations(active).iter().any(|run| !target.is_of_this_workload(run))
     });

@@ -5,11 +5,14 @@ use belay_api::{Release, annotations::AnnotationKey};
 use super::{Choice, checks};
 use crate::{
     annotations::Hold,
-    block::MIGRATION_ORDINAL,
-    deploy::{Acceptance, Answer, Chosen, DeployRequest, OrdinaryRelease, Refusal},
     history::{activations, has_finished_rollout, next_ordinal, tag},
-    hold::HoldRecord,
     plan::{Step, common::objects::annotate_release, findings::Findings, target_view::Target},
+    stored::{
+        blocked::MIGRATION_ORDINAL,
+        chosen::{Chosen, OrdinaryRelease},
+        deploy::{Acceptance, Answer, DeployRequest, Refusal},
+        held_by::HoldRecord,
+    },
 };
 
 pub(crate) fn refuse(target: &Target<'_>, request: &DeployRequest, refusal: Refusal) -> Step {

@@ -4,8 +4,13 @@ use belay_api::annotations::AnnotationKey;
 
 use super::{ordinary, version};
 use crate::{
-    annotations::TargetSettings, approval::update_size, block::Block, breaker, hold::HoldRecord,
-    plan::target_view::Target, selection::Candidate, version::Version,
+    annotations::TargetSettings,
+    approval::update_size,
+    breaker,
+    plan::target_view::Target,
+    selection::Candidate,
+    stored::{blocked::Block, held_by::HoldRecord},
+    version::Version,
     workload::facts::WorkloadFacts,
 };
 

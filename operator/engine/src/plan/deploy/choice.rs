@@ -10,10 +10,13 @@ use super::{
 };
 use crate::{
     annotations::TargetSettings,
-    deploy::{Refusal, RefusalKind},
-    order::{OrdinaryRelease, OrdinaryTags, version_of},
+    order::version_of,
     plan::{approval, source::passed_over, target_view::Target},
     selection::{Candidate, ChosenTag, RunningImage, Selection, SelectionContext, select},
+    stored::{
+        chosen::{OrdinaryRelease, OrdinaryTags},
+        deploy::{Refusal, RefusalKind},
+    },
     version::{TagKind, VersionId},
 };
 
@@ -37,7 +40,7 @@ pub struct Choice {
     pub above_range: Option<String>,
     /// Says which version an unusual tag counts as.
     pub counted: Option<String>,
-    /// Whether the request lets updates go on that an earlier Belay has ended by mistake.
+    /// Whether the request lets updates go on that a miscounted record has ended.
     pub ends_miscount: bool,
     pub(super) counts_as: Option<OrdinaryTags>,
     pub(in crate::plan) release: ReleaseCheck,

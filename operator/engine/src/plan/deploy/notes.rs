@@ -4,13 +4,14 @@
 use super::{ordinary, version};
 use crate::{
     history::tag,
-    order::{OrdinaryRelease, starts_with_version, version_of},
+    order::{starts_with_version, version_of},
     plan::target_view::Target,
     selection::{Obstacle, Selection},
+    stored::chosen::OrdinaryRelease,
     version::suffix::is_plain,
 };
 
-/// Says that an earlier Belay took the running tag for a wrong version, and how updates go on.
+/// Says that the running tag's record counts it as a wrong version, and how updates go on.
 pub(crate) fn describe_miscount(target: &Target<'_>) -> Option<String> {
     let wrong =
         version_of(target.miscount()?.tag(), &target.settings.tag_pattern)?.without_suffix();

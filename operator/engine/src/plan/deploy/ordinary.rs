@@ -5,9 +5,10 @@
 
 use super::version;
 use crate::{
-    order::{OrdinaryRelease, OrdinaryTags, version_of},
+    order::version_of,
     plan::target_view::Target,
     selection::{Candidate, ListedVersion},
+    stored::chosen::{OrdinaryRelease, OrdinaryTags},
     version::{Rank, TagParts, Version, VersionId, suffix::is_plain},
 };
 

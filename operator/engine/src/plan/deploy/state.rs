@@ -7,7 +7,6 @@ use belay_api::{Release, target::Gate};
 
 use super::{checks, version};
 use crate::{
-    deploy::{Acceptance, Chosen, DeployRequest},
     history::{created, is_system, tag},
     plan::{
         approval,
@@ -15,6 +14,10 @@ use crate::{
         target_view::{Member, Target},
     },
     selection::Candidate,
+    stored::{
+        chosen::Chosen,
+        deploy::{Acceptance, DeployRequest},
+    },
 };
 
 fn open_request<'t>(target: &'t Target<'_>) -> Option<&'t DeployRequest> {

@@ -3,12 +3,12 @@
 use belay_api::Release;
 
 use crate::{
-    deploy::{Refusal, RefusalKind},
     history::{first_image, images, last_activation, tag, version},
     image::{ImageRef, is_tag},
     order::{has_form_of, starts_with_version, version_in_choice, version_of},
     plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
+    stored::deploy::{Refusal, RefusalKind},
     version::{Version, VersionId, suffix::is_plain},
 };
 

@@ -13,10 +13,8 @@ mod stall;
 use std::collections::BTreeMap;
 
 use belay_api::{
-    NamedValue as _, Release,
-    gates::WaitReason,
-    limits,
-    target::{EventReason, Gate, Note, ProgressingReason, Revert, UpdateStep},
+    NamedValue as _, Release, limits,
+    target::{EventReason, Gate, Note, ProgressingReason, Revert, UpdateStep, WaitReason},
 };
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -28,9 +26,8 @@ pub(super) use self::{
 use super::{Lookup, Plan, PlannedEvent, StatusMessages, Step};
 use crate::{
     history::{first_image, name},
-    message::Message,
     selection::Selection,
-    text, time,
+    support::{message::Message, text, time},
 };
 
 /// What the stages of one plan have reported so far.

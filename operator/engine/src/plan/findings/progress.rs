@@ -1,6 +1,6 @@
 //! What is under way, what the target waits for, and which of several the status shows.
 
-use belay_api::{gates::WaitReason, target::ProgressingReason};
+use belay_api::target::{ProgressingReason, WaitReason};
 
 /// What is under way, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,13 +11,11 @@ use belay_api::{
 
 use super::{Member, migration};
 use crate::{
-    block::Block,
-    deploy::DeployRequest,
     history::must_roll_back,
-    migration::MigrationOutcome,
     plan::target_view::Target,
     selection::{Candidate, Selection},
-    text,
+    stored::{blocked::Block, deploy::DeployRequest, migration::MigrationOutcome},
+    support::text,
 };
 
 /// The other members' blocks, except those that their `allow` overrides.

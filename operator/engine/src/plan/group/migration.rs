@@ -7,8 +7,8 @@ use belay_api::Release;
 
 use crate::{
     history,
-    migration::{MigrationOutcome, MigrationRecord},
     plan::target_view::{Member, Target},
+    stored::migration::{MigrationOutcome, MigrationRecord},
 };
 
 /// The template of the migration, if the target or any member has `before`.

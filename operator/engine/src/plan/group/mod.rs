@@ -27,7 +27,7 @@ use super::{
     findings::{Findings, Progress, Stall},
     target_view::{Member, Target},
 };
-use crate::{history::tag, time};
+use crate::{history::tag, support::time};
 
 /// Helm writes the members one after the other, so their annotations may differ for this long
 /// before the target stalls.

@@ -9,17 +9,17 @@ use jiff::Timestamp;
 
 use super::{Member, ReleaseCopy};
 use crate::{
-    block::{Block, MIGRATION_ORDINAL},
     history::{
-        Evidence, created, from_release_name, images, is_first_pin, is_group_rollback, is_proven,
-        is_same, is_system, last_activation, name, open_activation, tag, version,
+        Evidence, created, from_release_name, group_principal, images, is_first_pin,
+        is_group_rollback, is_proven, is_same, is_system, last_activation, name, open_activation,
+        tag, version,
     },
     plan::{
         Step,
         findings::{Findings, Stall},
         target_view::Target,
     },
-    stored,
+    stored::blocked::{Block, MIGRATION_ORDINAL},
 };
 
 /// Another member's move back from a version that this target has.
@@ -135,7 +135,7 @@ pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> O
     };
 
     let mut rollback = target.history.new_rollback(active, open.ordinal, &reason);
-    rollback.spec.initiated_by.principal = stored::group_principal(group);
+    rollback.spec.initiated_by.principal = group_principal(group);
     name(to).clone_into(&mut rollback.spec.to_release_ref.name);
     // The destination may never have been judged healthy, for example if this member had no
     // replicas.

@@ -24,12 +24,10 @@ use crate::{
     annotations::LiveContainer,
     history::{first_image, images, is_same, name, tag},
     image::ImageRef,
-    migration::{
-        JobWrite, Migration, MigrationDecision, MigrationOutcome, MigrationRecord, MigrationStep,
-        MigrationTags, TagChange,
-    },
+    migration::{JobWrite, Migration, MigrationDecision, MigrationStep, MigrationTags, TagChange},
     selection::Selection,
-    text,
+    stored::migration::{MigrationOutcome, MigrationRecord},
+    support::text,
 };
 
 /// Continues if `release` may be applied.

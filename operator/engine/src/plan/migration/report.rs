@@ -9,12 +9,13 @@ use belay_api::{
 
 use crate::{
     history::{created, open_activation, tag},
-    migration::{MigrationOutcome, MigrationRecord, newer_schema_warning},
+    migration::newer_schema_warning,
     plan::{
         findings::{Findings, Progress, Stall},
         group,
         target_view::{Member, Target},
     },
+    stored::migration::{MigrationOutcome, MigrationRecord},
 };
 
 /// A stored record of a migration.

@@ -8,8 +8,7 @@
 
 use belay_api::{
     annotations::AnnotationKey,
-    gates::WaitReason,
-    target::{EventReason, Note},
+    target::{EventReason, Note, WaitReason},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -26,7 +25,7 @@ use crate::{
         findings::{Findings, Progress},
         target_view::Target,
     },
-    time,
+    support::time,
 };
 
 /// How far the pause has come.

@@ -10,10 +10,10 @@ use jiff::{SignedDuration, Timestamp};
 use super::{PauseRequest, fresh_read, request};
 use crate::{
     observed::{ClaimFacts, Observed, RefusalCause, Scaler},
-    pause::PauseClaim,
     plan::{PauseIntent, Precondition, Step, findings::Findings, target_view::Target},
     settings::Settings,
-    time,
+    stored::pause_owner::PauseClaim,
+    support::time,
 };
 
 /// A claim expires after twice the rollout's deadline plus this margin.

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     observed::{Fact, Scaler, ScalerFacts},
     plan::{Precondition, target_view::Target},
-    text,
+    support::text,
 };
 
 /// Why Belay does not claim a ScaledObject's pause.

@@ -30,7 +30,7 @@ pub(super) use self::{
 use super::{findings::Findings, target_view::Target};
 use crate::{
     observed::{Fact, Scaler},
-    time,
+    support::time,
 };
 
 /// The oldest read of a ScaledObject that may confirm a pause.

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     observed::{HpaFacts, PauseKey, PauseKind, ScalerFacts},
-    time,
+    support::time,
 };
 
 /// The spellings that Go parses as false. KEDA treats every other value as true.

@@ -6,10 +6,7 @@
 //! A *claim* is the set of annotations with which Belay marks its pause on the ScaledObject. Belay
 //! ends the pause by dropping the claim.
 
-use belay_api::{
-    gates::WaitReason,
-    target::{EventReason, Note, ProgressingReason},
-};
+use belay_api::target::{EventReason, Note, ProgressingReason, WaitReason};
 use jiff::Timestamp;
 
 use super::{
@@ -27,7 +24,7 @@ use crate::{
         findings::{Findings, Progress},
         target_view::Target,
     },
-    time,
+    support::time,
 };
 
 /// When the bake stops waiting for KEDA, after a rollout that `succeeded` at this time.

@@ -29,7 +29,7 @@ use crate::{
         Lookup, Rollout, StageOutcome, Step, findings::Findings, source::rebuild,
         target_view::Target,
     },
-    time,
+    support::time,
 };
 
 /// After a restart, how long a candidate's claim survives while the source has not answered.

@@ -11,15 +11,13 @@ use belay_api::{
         ConditionStatus::{False, True, Unknown},
         ReleaseState, find,
     },
-    gates::Verdict,
     limits::clip,
     reasons::{
         ActiveReason, AnnotationsValidReason, HealthyReason, ReleaseReadyReason,
         RollbackRequiredReason,
     },
-    release::{PreviousRelease, Progress, ReleaseStatus},
-    target::EventReason,
-    target::Note,
+    release::{PreviousRelease, Progress, ReleaseStatus, Verdict},
+    target::{EventReason, Note},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -37,8 +35,7 @@ use crate::{
         findings::Findings,
         record::push_activation,
     },
-    stored,
-    time::whole_second,
+    support::time::whole_second,
 };
 
 /// An annotation that a pipeline has written wrongly. The message must begin with the key, because
@@ -274,8 +271,8 @@ impl Pipeline<'_> {
 
         let checked = self.copy_times(release, status).and_then(|()| self.check_active(release));
         let prefix = &self.history.settings.prefix;
-        // A Release from an earlier version of Belay does not get the note, so that an upgrade
-        // writes nothing.
+        // A Release that was read without the note does not get it, so that upgrading Belay writes
+        // nothing. Its message must then start with the prefix, for `was_read_with`.
         let is_first_read = find(&status.conditions, "AnnotationsValid").is_none();
         if is_first_read || notes::has_note(&status.conditions, Note::AnnotationPrefix) {
             put_condition(
@@ -288,7 +285,7 @@ impl Pipeline<'_> {
         }
 
         let (reason, message) = match &checked {
-            Ok(()) => (AnnotationsValidReason::Valid, stored::annotations_read(prefix)),
+            Ok(()) => (AnnotationsValidReason::Valid, format!("{prefix}/* was read")),
             Err(error) => (AnnotationsValidReason::Unparsable, error.to_string()),
         };
         let is_valid = if checked.is_ok() { True } else { False };

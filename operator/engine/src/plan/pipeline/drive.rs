@@ -12,14 +12,11 @@ use belay_api::{
     Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, rollback::Driver,
 };
 use jiff::Timestamp;
-use serde_json::json;
 
 use super::{Pipeline, annotations::mark_active, route::Route};
 use crate::{
-    annotations::annotation,
     driver::{
-        AnsweredCall, DeployState, DriverAnswer, DriverDeployment, DriverRequest, GaveUp, Journal,
-        ResolvedRollback,
+        AnsweredCall, DeployState, DriverAnswer, DriverDeployment, DriverRequest, ResolvedRollback,
     },
     history::{
         condition, has_started, is_same, is_system, name, named_destination, rollback_name,
@@ -30,7 +27,8 @@ use crate::{
         common::rollback_status::{MAX_ATTEMPTS, RollbackEnd, status_of, write_rollback},
         findings::Findings,
     },
-    time,
+    stored::journal::{GaveUp, Journal},
+    support::time,
 };
 
 /// `Ok` has the next write of a Rollback, or `None` while it waits. `Err` ends the Rollback,
@@ -99,7 +97,7 @@ impl Pipeline<'_> {
         rejection: Rejection,
         why: &str,
     ) -> RollbackEnd {
-        match self.read_journal(rollback) {
+        match Journal::from_rollback(rollback, &self.history.settings.prefix) {
             Some(journal) => RollbackEnd::failed(format!("{why}; {}", journal.left_behind)),
             None => RollbackEnd::rejected(rejection).with_detail(why),
         }
@@ -156,29 +154,11 @@ impl Pipeline<'_> {
         Ok(request)
     }
 
-    /// The Rollback's journal. `None` means that the driver has changed nothing.
-    fn read_journal(&self, rollback: &Rollback) -> Option<Journal> {
-        let prefix = &self.history.settings.prefix;
-        let text = annotation(&rollback.metadata, prefix, AnnotationKey::Journal);
-        let uid = rollback.metadata.uid.clone().unwrap_or_default();
-        if let Some(text) = text
-            && let Ok(journal) = serde_json::from_str::<Journal>(text)
-            && journal.rollback_uid == uid
-        {
-            return Some(journal);
-        }
-
-        // Earlier versions of Belay kept no journal.
-        let id = rollback.status.as_ref()?.deployment_id.as_ref()?;
-        let left_behind = format!("the deployment {id} may go on");
-        Some(Journal { rollback_uid: uid, left_behind, ..Journal::default() })
-    }
-
     /// Takes the next step of a Rollback that has started.
     fn drive(&self, rollback: &Rollback, findings: &mut Findings) -> NextStep {
         let history = &self.history;
         let status = status_of(rollback);
-        let journal = self.read_journal(rollback);
+        let journal = Journal::from_rollback(rollback, &self.history.settings.prefix);
         let from = status.from_release_ref.as_ref().and_then(|from| history.release(&from.name));
         let to = status.to_release_ref.as_ref().and_then(|to| history.release(&to.name));
 
@@ -363,7 +343,7 @@ fn store_journal(rollback: &Rollback, journal: &Journal) -> Step {
         name: rollback_name(rollback).to_owned(),
         precondition: Precondition::from_metadata(&rollback.metadata),
         key: AnnotationKey::Journal,
-        value: json!(journal).to_string(),
+        value: journal.to_annotation(),
     }
 }
 

@@ -11,12 +11,14 @@ mod route;
 use std::cmp::Ordering;
 
 use belay_api::{
-    AnnotationPrefix, Release, TargetName,
+    AnnotationPrefix, NamedValue as _, Release, TargetName,
     annotations::AnnotationKey::{self, DeploymentStartTime},
-    conditions::{self, ConditionStatus},
+    conditions::{self, ConditionStatus, find, find_true},
     rollback::Driver,
+    target::Note,
 };
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
     Plan, RollbackForecast, Step,
@@ -29,10 +31,9 @@ use crate::{
         History, condition, created, end_time, is_proven, last_activation, name, open_activation,
         succeeded_time,
     },
-    notes,
     observed::PipelineFacts,
     settings::Settings,
-    time::whole_second,
+    support::time::whole_second,
 };
 
 /// Whether a pipeline records this Release. False for a Release that a deleted workload left
@@ -49,10 +50,18 @@ pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
     // operator has written about its annotations.
     has_pipeline_annotation
         || (release.status.is_none() && release.config().workload_ref.is_none())
-        || release
-            .status
-            .as_ref()
-            .is_some_and(|status| notes::was_read_with(&status.conditions, prefix))
+        || release.status.as_ref().is_some_and(|status| was_read_with(&status.conditions, prefix))
+}
+
+/// Whether the operator with this prefix has read the annotations of a pipeline's Release.
+fn was_read_with(conditions: &[Condition], prefix: &AnnotationPrefix) -> bool {
+    if let Some(note) = find_true(conditions, Note::AnnotationPrefix.as_str()) {
+        return note.message == prefix.as_str();
+    }
+
+    // A stored Release may lack the note. This message always starts with an annotation's key.
+    let valid = find(conditions, "AnnotationsValid");
+    valid.is_some_and(|valid| prefix.strip(&valid.message).is_some())
 }
 
 /// Decides what to do about a target that no followed workload has.

@@ -11,7 +11,7 @@ use super::{Check, ImageChange, ownership};
 use crate::{
     observed::DryRun,
     plan::{Intent, Lookup, StageOutcome, findings::Findings, target_view::Target},
-    time,
+    support::time,
 };
 
 /// How long an accepted dry run is trusted for the next step. An admission policy can change at any

@@ -11,8 +11,6 @@ use belay_api::{Release, annotations::AnnotationKey, target::Gate};
 use super::{Check, image};
 use crate::{
     annotations::LiveContainer,
-    approval::Approved,
-    digests::Digests,
     history::{has_digest_or_label, images},
     image::ImageRef,
     migration::JobWrite,
@@ -25,7 +23,8 @@ use crate::{
         target_view::Target,
     },
     selection::Candidate,
-    text,
+    stored::{approved::Approved, digests::Digests},
+    support::text,
 };
 
 const REVISION_LABEL: &str = "org.opencontainers.image.revision";

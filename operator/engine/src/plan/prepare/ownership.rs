@@ -4,7 +4,7 @@
 //! without force first, and forces only after a conflict has named managers whose image it may
 //! replace.
 
-use belay_api::{Rollback, gates::WaitReason};
+use belay_api::{Rollback, target::WaitReason};
 use jiff::Timestamp;
 
 use super::ImageChange;

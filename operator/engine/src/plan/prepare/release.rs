@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     annotations::ContainerName,
-    block::{Allowed, Block},
     history::{activations, images, is_named_after_image, last_activation, next_ordinal},
     image::ImageRef,
     plan::{
@@ -35,6 +34,7 @@ use crate::{
         target_view::Target,
     },
     selection::Candidate,
+    stored::blocked::{Allowed, Block},
 };
 
 /// Takes a cleared candidate through the remaining checks: its images, its Release, the dry run,

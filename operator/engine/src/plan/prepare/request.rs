@@ -9,7 +9,6 @@ use belay_api::{Release, annotations::ImageCheck, target::Gate};
 
 use super::{Check, StageOutcome, release};
 use crate::{
-    deploy::{DeployRequest, OrdinaryRelease, Refusal, RefusalKind},
     observed::ImageAnswer,
     plan::{
         Lookup,
@@ -17,6 +16,10 @@ use crate::{
         findings::{ClosedGate, Findings},
         source::registry,
         target_view::Target,
+    },
+    stored::{
+        chosen::OrdinaryRelease,
+        deploy::{DeployRequest, Refusal, RefusalKind},
     },
 };
 

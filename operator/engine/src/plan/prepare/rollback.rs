@@ -4,8 +4,8 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
     Release, Rollback,
-    gates::WaitReason,
     reasons::{InProgressReason, Rejection},
+    target::WaitReason,
 };
 
 use super::{ApplyObstacle, Check, ImageChange, change::RollbackAttempt};

@@ -11,11 +11,11 @@ use belay_api::{
         ConditionStatus::{False, True, Unknown},
         ReleaseState,
     },
-    gates::Verdict,
     limits,
     reasons::{ActiveReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::{
         Activation, ActivationWorkload, ContainerImage, PreviousRelease, ReleaseRef, ReleaseStatus,
+        Verdict,
     },
     target::EventReason,
 };
@@ -25,10 +25,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use crate::{
     annotations::{is_interactive_tool, is_kubectl},
     history::{
-        Began, Cause, activations, announced_reason, attempts, causes_annotation,
-        causes_by_ordinal, end_time, forget_runs, from_release_name, has_failed, is_refused,
-        last_activation, must_roll_back, name, next_ordinal, open_activation, tag, to_release_name,
-        true_condition,
+        activations, announced_reason, attempts, end_time, forget_runs, from_release_name,
+        has_failed, is_refused, last_activation, must_roll_back, name, next_ordinal,
+        open_activation, tag, to_release_name, true_condition,
     },
     image::ImageRef,
     plan::{
@@ -38,9 +37,9 @@ use crate::{
         findings::Findings,
         target_view::Target,
     },
-    stored::{
-        ACCEPTED, ACCEPTED_REPOSITORY, FIRST_PIN, REPAIR, RESTORE, UNDONE, github_initiator,
-        registry_initiator, updated_with,
+    stored::run_causes::{
+        ACCEPTED, ACCEPTED_REPOSITORY, Began, Cause, FIRST_PIN, REPAIR, RESTORE, UNDONE,
+        causes_annotation, causes_by_ordinal, github_initiator, registry_initiator, updated_with,
     },
 };
 
@@ -96,7 +95,7 @@ fn store_cause(release: &Release, ordinal: i64, cause: &Cause) -> Option<Step> {
 }
 
 /// Adds the field manager that ends the open run to the run's cause. If the run has no stored
-/// cause, as when an earlier version of Belay began it, only its message names that manager.
+/// cause, only its message names that manager.
 fn store_end(target: &Target<'_>, release: &Release) -> Option<Step> {
     let run = open_activation(release)?;
     let stored = causes_by_ordinal(release).remove(&run.ordinal)?;

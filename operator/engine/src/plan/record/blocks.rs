@@ -12,17 +12,19 @@ use belay_api::{
 };
 
 use crate::{
-    block::{Block, BlockBound, MIGRATION_ORDINAL},
     history::{
         activations, excuse, is_healthy, is_same, last_activation, must_roll_back, open_activation,
         version,
     },
-    migration::MigrationOutcome,
     plan::{
         Step,
         common::objects::{update_condition, write_block},
         findings::Findings,
         target_view::Target,
+    },
+    stored::{
+        blocked::{Block, BlockBound, MIGRATION_ORDINAL},
+        migration::MigrationOutcome,
     },
 };
 

@@ -11,26 +11,23 @@ use belay_api::{
     Release,
     annotations::AnnotationKey,
     conditions::{AT_FAULT, ConditionStatus},
-    gates::Verdict,
     reasons::{AtFaultReason, HealthyReason},
-    release::{Activation, Progress, ReleaseStatus},
+    release::{Activation, Progress, ReleaseStatus, Verdict},
     target::Note,
 };
 use jiff::Timestamp;
 
 use crate::{
     history::{activations, verdict},
-    judge::{
-        Comparison, PodFacts, PodSample, RolloutFailure, RolloutLimits, RolloutState,
-        is_environmental, pods,
-    },
+    judge::{PodFacts, RolloutFailure, RolloutLimits, RolloutState, is_environmental, pods},
     plan::{
         Step,
         common::objects::{annotate_release, put_condition},
         findings::Findings,
         target_view::Target,
     },
-    time,
+    stored::comparison::{Comparison, PodSample},
+    support::time,
 };
 
 /// The run that is being judged.

@@ -29,21 +29,22 @@ use jiff::{SignedDuration, Timestamp};
 use super::comparison;
 use crate::{
     advice::failure,
-    block::Block,
     history::{
         Evidence, end_time, excuse, from_release_name, has_failed, healthy_since, is_healthy,
         is_system, last_activation, reason, succeeded_time, tag,
     },
-    judge::{
-        Comparison, ContainerFacts, PodFacts, PodSample, Problem, health, is_environmental, pods,
-    },
+    judge::{ContainerFacts, PodFacts, Problem, health, is_environmental, pods},
     plan::{
         Step,
         common::objects::{update_release, write_block},
         findings::Findings,
         target_view::Target,
     },
-    time,
+    stored::{
+        blocked::Block,
+        comparison::{Comparison, PodSample},
+    },
+    support::time,
 };
 
 /// Pods that recover together report it up to one default probe period apart.
@@ -103,9 +104,8 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         if excuse(release).is_some() || target.evidence(release) == Evidence::Excused {
             return None;
         }
-        // The run has no comparison, because a policy, an analysis or an earlier version of Belay
-        // has caused the Rollback. The release is blamed already, so only an excuse is worth
-        // storing.
+        // The run has no comparison, for example because a policy or an analysis has caused the
+        // Rollback. The release is blamed already, so only an excuse is worth storing.
         let empty = Comparison::for_run(release, run.ordinal, &target.operator.prefix);
         let new = look.revise(&empty, findings).filter(|new| !new.did_worse())?;
         return Some(comparison::write(release, &new));

@@ -7,11 +7,10 @@ use belay_api::{
         ConditionStatus::{False, True},
         ReleaseState,
     },
-    gates::{Verdict, WaitReason},
     limits,
     reasons::{AvailableReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
-    release::{self, ReleaseStatus},
-    target::{EventReason, Note, ProgressingReason},
+    release::{self, ReleaseStatus, Verdict},
+    target::{EventReason, Note, ProgressingReason, WaitReason},
 };
 use jiff::Timestamp;
 
@@ -29,8 +28,10 @@ use crate::{
         healthy_template, pause,
         target_view::Target,
     },
-    stored::WORKLOAD_PAUSED,
 };
+
+/// The message of a Release's `Healthy` during `spec.paused`.
+const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 
 /// Returns the state of the active Release, and the write that stores it if it has changed.
 pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {

@@ -19,17 +19,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use crate::{
     annotations::Hold,
     history::{is_proven, is_system, must_roll_back, tag},
-    hold::HoldRecord,
     judge::{RolloutState, pods::find_trouble},
-    legacy,
-    message::Message,
-    notes::has_foreign_rollout,
+    notes::{has_foreign_rollout, template_change_in},
     plan::{
         PodHealth, Rollout, StageOutcome,
         findings::{Conclusions, Progress, Stall},
         healthy_template::{describe_change, noted_change},
         target_view::Target,
     },
+    stored::held_by::HoldRecord,
+    support::message::Message,
 };
 
 /// The condition `Ready`.
@@ -97,10 +96,10 @@ pub(super) fn build(
     } else {
         health.ready
     };
-    // No other problem may hide this fact.
+    // No other problem may hide this fact. The message may quote a failure that has named it.
     if let Some(change) = &health.change
         && !ready.message.contains(change)
-        && legacy::template_change(&ready.message).is_none()
+        && template_change_in(&ready.message).is_none()
     {
         let separator = if ready.message.is_empty() { "" } else { "; " };
         ready.message = format!("{}{separator}{change}", ready.message);

@@ -20,9 +20,9 @@ use super::{
     target_view::Target,
 };
 use crate::{
-    message::Message,
     observed::{Accuracy, WorkloadFacts},
     settings::Settings,
+    support::message::Message,
 };
 
 pub(super) fn report(

@@ -1,18 +1,16 @@
 //! The fields of the ReleaseTarget's status.
 
 use belay_api::{
-    gates::ForgeBudget,
     limits,
     target::{
-        BlockStatus, CandidateStatus, Current, ForgeStatus, Gate, Revert, TargetStatus, UpdateStep,
-        Waiting, Wanted, Workload,
+        BlockStatus, CandidateStatus, Current, ForgeBudget, ForgeStatus, Gate, Revert,
+        TargetStatus, UpdateStep, Waiting, Wanted, Workload,
     },
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{conditions, notes};
 use crate::{
-    block::Block,
     history::{name, open_activation},
     image::ImageRef,
     observed::{SourceAnswer, WorkloadFacts},
@@ -23,7 +21,8 @@ use crate::{
         target_view::Target,
     },
     settings::Settings,
-    text,
+    stored::blocked::Block,
+    support::text,
 };
 
 pub(super) fn build(

@@ -3,7 +3,11 @@
 //! Its versions are digests, which have no order, and the source shows only the current one. So the
 //! tag may return to a digest that ran before, or move on while an update is half done.
 
-use belay_api::{Release, annotations::AnnotationKey, gates::WaitReason, target::Note};
+use belay_api::{
+    Release,
+    annotations::AnnotationKey,
+    target::{Note, WaitReason},
+};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{registry, withdrawn};
@@ -14,14 +18,14 @@ use crate::{
         version,
     },
     image::ImageRef,
-    migration::MigrationOutcome,
     observed::ImageAnswer,
     plan::{
         findings::Findings,
         target_view::{Member, Target},
     },
     selection::{Candidate, Pin, Selection, Versions},
-    time,
+    stored::migration::MigrationOutcome,
+    support::time,
 };
 
 /// Belay returns to a digest that ran before only after every poll has reported it for this long.

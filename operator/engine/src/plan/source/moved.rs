@@ -8,11 +8,11 @@ use belay_api::{Duration, Release, annotations::ImageCheck, release::ContainerIm
 
 use super::registry;
 use crate::{
-    digests::Digests,
     history::{images, is_proven},
     image::ImageRef,
     observed::ImageAnswer,
     plan::{Step, common::objects::update_release, findings::Findings, target_view::Target},
+    stored::digests::Digests,
 };
 
 /// How often Belay looks for an image that has not been copied yet.

@@ -10,7 +10,6 @@ use belay_api::{Release, annotations::ImageCheck};
 
 use super::registry;
 use crate::{
-    digests::Digests,
     history::{created, images, is_known_to_fail, tag, version},
     observed::{ImageAnswer, ImageDetails},
     plan::{
@@ -22,6 +21,7 @@ use crate::{
         target_view::{Member, Rebuild, Target},
     },
     selection::{Pin, Versions},
+    stored::digests::Digests,
 };
 
 /// How many later indexes a Release remembers.

@@ -11,7 +11,6 @@ use belay_api::{
     target::{Gate, Note},
 };
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::registry;
 use crate::{
@@ -19,38 +18,15 @@ use crate::{
     observed::{Fact, ImageAnswer},
     plan::{IntendedImage, Step, approval, findings::Findings, target_view::Target},
     selection::{ListedVersion, MAX_ELIGIBLE, Selection, Versions},
-    text, time,
+    stored::sightings::{MAX_DIGESTS, Sighting, Sightings},
+    support::{text, time},
 };
 
-/// The most digests that are stored. At this limit a new tag waits for room, and does not evict an
-/// older one.
-const MAX_DIGESTS: usize = 100;
 /// The status gets a note once a fixed tag has moved on from this many digests in a row before they
 /// reached `min-age`.
 const MAX_EARLY_MOVES: u32 = 3;
 /// How often Belay asks again for the digest of a listed tag, until the registry gives one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(300);
-
-/// The annotation `sightings`, which is a stored format.
-#[derive(Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Sightings {
-    tags: Vec<Sighting>,
-    /// How many times in a row a fixed tag has moved on before its digest reached `min-age`.
-    #[serde(rename = "outrun")]
-    early_moves: u32,
-}
-
-/// Since when Belay has seen a tag with these digests.
-#[derive(PartialEq, Serialize, Deserialize)]
-struct Sighting {
-    /// For a fixed tag, this includes the digest: `main@sha256:4f1c9a2b3d5e`. So each push is
-    /// another tag here, and the one before it is gone.
-    tag: String,
-    /// One for each image that the tag would deploy.
-    digests: Vec<String>,
-    since: Timestamp,
-}
 
 /// Why a tag has no sighting now.
 enum NoSighting {
@@ -73,16 +49,13 @@ fn read_stored(target: &Target<'_>) -> Sightings {
 
     let record = target.observed.target.value().and_then(Option::as_ref);
     let text = record.and_then(|record| record.sightings.as_deref());
-    let mut stored: Sightings =
-        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    stored.tags.truncate(MAX_DIGESTS);
-    stored
+    text.map(Sightings::parse).unwrap_or_default()
 }
 
 impl Sightings {
     /// The stored sightings, brought up to date: a deleted tag is dropped, and the age of a tag
     /// that points to another digest starts again.
-    pub(crate) fn load(target: &Target<'_>) -> Self {
+    pub(in crate::plan) fn load(target: &Target<'_>) -> Self {
         let Self { tags: stored, mut early_moves } = read_stored(target);
         let mut tags = Vec::new();
 
@@ -112,7 +85,7 @@ impl Sightings {
     /// Adds back the tags that are still waiting for `min-age`, but that newer tags have pushed out
     /// of the shortlist, which keeps only the highest [`MAX_ELIGIBLE`]. Otherwise no tag of a busy
     /// repository would ever become old enough.
-    pub(crate) fn with_waiting_tags<'v>(
+    pub(in crate::plan) fn with_waiting_tags<'v>(
         &self,
         target: &Target<'_>,
         listed: &'v Versions,
@@ -141,14 +114,14 @@ impl Sightings {
 
     /// Since when each tag counts as seen. A version that need not wait for `min-age` gets the
     /// earliest possible time.
-    pub(crate) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
+    pub(in crate::plan) fn times(&self, target: &Target<'_>) -> BTreeMap<String, Timestamp> {
         let seen = self.tags.iter().map(|sighting| (sighting.tag.clone(), sighting.since));
         seen.chain(exempt_versions(target).map(|tag| (tag.to_owned(), Timestamp::MIN))).collect()
     }
 
     /// Keeps the sightings of tags that are still possible updates, adds new ones, and stores the
     /// result.
-    pub(crate) fn record(
+    pub(in crate::plan) fn record(
         mut self,
         target: &Target<'_>,
         selection: &mut Selection,
@@ -174,8 +147,8 @@ impl Sightings {
 
         if let Some(record) = target.observed.target.value().and_then(Option::as_ref)
             && self != read_stored(target)
-            && let Ok(value) = serde_json::to_string(&self)
         {
+            let value = self.to_annotation();
             findings.write_when_idle(Step::RecordSightings { uid: record.uid.clone(), value });
         }
     }

@@ -16,14 +16,13 @@ use crate::{
     annotations::Source,
     history::{images, open_activation, tag},
     image::ImageRef,
-    message::Message,
     neighbours::is_rolling,
     observed::{ImageAnswer, SourceAnswer},
     plan::{
         findings::{Findings, Stall},
         target_view::Target,
     },
-    time,
+    support::{message::Message, time},
 };
 
 /// After the registry has deleted the running digest, how long the next update may take to start

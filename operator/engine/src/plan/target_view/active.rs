@@ -6,17 +6,21 @@
 
 use std::cmp::Ordering;
 
-use belay_api::{Release, gates::Verdict, release::Activation};
+use belay_api::{
+    Release,
+    release::{Activation, Verdict},
+};
 use jiff::{SignedDuration, Timestamp};
 
 use super::Target;
 use crate::{
     annotations::{is_helm, is_kubectl},
     history::{
-        Began, Cause, activations, created, end_time, images, is_begun_by_helm, is_same,
-        is_written_by_other, last_activation, name, open_activation, tag, verdict,
+        activations, created, end_time, images, is_begun_by_helm, is_same, is_written_by_other,
+        last_activation, name, open_activation, tag, verdict,
     },
-    time,
+    stored::run_causes::{Began, Cause},
+    support::time,
 };
 
 /// How long after a workload's creation a restore from backup may still be creating its Releases.

@@ -8,18 +8,20 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Member, Target};
 use crate::{
-    approval::Rejected,
-    block::{Allowed, Block, BlockBound, MIGRATION_ORDINAL},
-    deploy::Chosen,
     history::{
         Evidence, activations, created, excuse, has_failed, is_proven, is_same, is_unavailable,
         last_activation, previous_release, tag,
     },
-    judge::Comparison,
-    migration::MigrationRecord,
     plan::{Step, common::objects::write_block},
     selection::Candidate,
-    time,
+    stored::{
+        blocked::{Allowed, Block, BlockBound, MIGRATION_ORDINAL},
+        chosen::Chosen,
+        comparison::Comparison,
+        migration::MigrationRecord,
+        rejected::Rejected,
+    },
+    support::time,
     version::Rank,
 };
 

@@ -5,8 +5,9 @@ use belay_api::{Release, shell::quote};
 use super::Target;
 use crate::{
     history::tag,
-    order::{Chosen, Order, OrdinaryTags},
+    order::Order,
     selection::ChosenTag,
+    stored::chosen::{Chosen, OrdinaryTags},
 };
 
 impl<'a> Target<'a> {
@@ -31,7 +32,7 @@ impl<'a> Target<'a> {
         Some(ChosenTag { tag, is_preview: chosen.is_preview() })
     }
 
-    /// The tags that an earlier Belay counted the running one as by mistake, until a person has run
+    /// The tags that its record counts the running one as by mistake, until a person has run
     /// `deploy` again.
     pub(crate) fn miscount(&self) -> Option<&OrdinaryTags> {
         let accepted = self.request.as_ref().and_then(|request| request.acceptance());

@@ -13,15 +13,16 @@
 //! ones, for example with `--accept-image`.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
-use belay_workload::{UpgradeMark, is_listed_as};
+use belay_workload::stored::helm_upgrade::{UpgradeMark, is_listed_as};
 use jiff::Timestamp;
 
 use super::{Target, images::repository_of};
 use crate::{
     annotations::is_helm,
-    history::{Began, activations, images, is_same, last_activation, open_activation},
+    history::{activations, images, last_activation, open_activation},
     image::ImageRef,
     observed::WorkloadFacts,
+    stored::run_causes::Began,
 };
 
 /// The marks of a workload, parsed once for each plan.
@@ -57,7 +58,7 @@ impl<'a> UpgradeMarks<'a> {
             return Self { on_workload, saved_on: None, saved: None };
         };
 
-        let saved = UpgradeMark::parse(text).filter(|mark| mark.time() >= workload.created);
+        let saved = UpgradeMark::parse(text).filter(|mark| mark.start.time >= workload.created);
         Self { on_workload, saved_on: Some(release), saved }
     }
 }
@@ -82,7 +83,7 @@ impl<'a> Target<'a> {
     pub(crate) fn upgrade_mark(&self) -> Option<&UpgradeMark> {
         match (self.mark_on_workload(), self.saved_mark()) {
             (Some(live), Some(saved))
-                if live.time() < saved.time() || live.is_same_upgrade(saved) =>
+                if live.start.time < saved.start.time || live.is_same_upgrade(saved) =>
             {
                 Some(saved)
             }
@@ -111,9 +112,7 @@ impl<'a> Target<'a> {
     /// although nobody asked for it. `replaced` is the Release that ran before that image.
     pub(crate) fn kept_by_upgrade(&self, replaced: &'a Release) -> Option<&'a Release> {
         let mark = self.upgrade_mark()?;
-
-        // Only the post-renderer of version 0.1.1 writes no `start`.
-        let Some(start) = &mark.start else { return self.kept_by_old_mark(mark, replaced) };
+        let start = &mark.start;
 
         // If the post-renderer could not read Helm's revisions, any image that is not newer may be
         // from one of them.
@@ -161,13 +160,13 @@ impl<'a> Target<'a> {
         if !mark.ran_at_start(lent) || !self.runs_accepted(mark) {
             return None;
         }
-        self.ran_before_upgrade(mark, mark.time()).filter(|kept| !self.history.is_active(kept))
+        self.ran_before_upgrade(mark, mark.start.time).filter(|kept| !self.history.is_active(kept))
     }
 
     /// The Release that would run again if Helm undid the upgrade whose accepted image is running.
     pub(crate) fn replaced_by_accepted(&self) -> Option<&'a Release> {
         let mark = self.upgrade_mark().filter(|mark| self.runs_accepted(mark))?;
-        self.ran_before_upgrade(mark, mark.time())
+        self.ran_before_upgrade(mark, mark.start.time)
     }
 
     /// The image that ran before the last upgrade, if that upgrade only moved it to the registry of
@@ -187,7 +186,7 @@ impl<'a> Target<'a> {
         let written = self.images_by_helm().map(|owned| owned.image);
         let restored: Vec<_> = written.chain(lent).filter_map(repository_of).collect();
 
-        let mut kept = mark.start.as_ref()?.keeps.iter().map(String::as_str);
+        let mut kept = mark.start.keeps.iter().map(String::as_str);
         kept.find(|image| {
             image.parse::<ImageRef>().is_ok_and(|earlier| {
                 earlier.tag() == moved.tag()
@@ -214,21 +213,6 @@ impl<'a> Target<'a> {
             self.has_run_here(release) && (is_kept || is_later_update)
         });
         candidates.max_by(|left, right| self.by_age(left, right))
-    }
-
-    /// Like [`Self::kept_by_upgrade`], for the post-renderer of version 0.1.1. Its mark does not
-    /// say what ran, and counts only while Helm runs.
-    fn kept_by_old_mark(&self, mark: &UpgradeMark, replaced: &'a Release) -> Option<&'a Release> {
-        if !self.has_written_during(mark, |image| mark.may_write_unrequested(image)) {
-            return None;
-        }
-        if !has_image(replaced, |image| mark.accepts(image)) {
-            return Some(replaced);
-        }
-
-        // The upgrade itself brought `replaced`, so undoing it leaves the Release before that.
-        let earlier = self.lineage().into_iter().rfind(|release| !is_same(release, replaced));
-        Some(earlier.unwrap_or(replaced))
     }
 
     /// Why Helm or kubectl was right to write the live image, if it was: a person has accepted it,
@@ -279,7 +263,7 @@ impl<'a> Target<'a> {
     fn has_accepted_run_ended(&self, mark: &UpgradeMark) -> bool {
         self.releases().any(|release| {
             activations(release).iter().any(|run| {
-                run.start_time.0 >= mark.time()
+                run.start_time.0 >= mark.start.time
                     && self.is_accepted(release, run)
                     && run.end_time.is_some()
             })

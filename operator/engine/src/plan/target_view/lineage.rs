@@ -7,11 +7,17 @@
 //! For example, after updates to A, B and C, a rollback to A and an update to D, the lineage is A,
 //! D. A rollback from D then goes to A, and not to C.
 
-use belay_api::{Release, gates::Verdict, release::Activation};
+use belay_api::{
+    Release,
+    release::{Activation, Verdict},
+};
 use jiff::Timestamp;
 
 use super::Target;
-use crate::history::{Began, activations, end_time, is_same, name, tag, to_release_name, verdict};
+use crate::{
+    history::{activations, end_time, is_same, name, tag, to_release_name, verdict},
+    stored::run_causes::Began,
+};
 
 /// One activation, with the Release that it belongs to.
 #[derive(Clone, Copy)]

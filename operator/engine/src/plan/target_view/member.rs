@@ -2,22 +2,23 @@
 
 use belay_api::{
     Release,
-    gates::WaitReason,
-    target::{CandidateStatus, Gate, StalledReason, Wanted},
+    target::{CandidateStatus, Gate, StalledReason, WaitReason, Wanted},
 };
 
 use crate::{
     annotations::{Source, TargetSettings},
-    block::{Block, MIGRATION_ORDINAL},
-    deploy::DeployRequest,
     group::{MemberSummary, Peer},
     history::{
         has_ended, has_finished_rollout, is_refused, is_same, last_activation, name,
         open_activation, previous_release, tag,
     },
-    migration::MigrationRecord,
     observed::DryRun,
     plan::target_view::{StoredConditions, Target},
+    stored::{
+        blocked::{Block, MIGRATION_ORDINAL},
+        deploy::DeployRequest,
+        migration::MigrationRecord,
+    },
 };
 
 /// Another member of the target's group.
@@ -275,7 +276,7 @@ impl<'a> Member<'a> {
             return false;
         }
 
-        match candidate.gate() {
+        match &candidate.gate {
             // A failed migration of an earlier release does not keep the member from taking this
             // release.
             None => {

@@ -16,7 +16,7 @@ mod pipe;
 mod pods;
 mod rebuild;
 mod route;
-mod stored;
+mod stored_conditions;
 mod versions;
 
 use std::sync::Arc;
@@ -34,24 +34,22 @@ pub(super) use self::{
     member::Member,
     owners::UNKNOWN_MANAGER,
     rebuild::Rebuild,
-    stored::StoredConditions,
+    stored_conditions::StoredConditions,
     versions::RankedTag,
 };
 use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
     advice::IN_PLACE_FOR_NEXT_JOB,
     annotations::{ParsedAnnotations, TargetSettings},
-    block::Block,
-    deploy::DeployRequest,
     group::GroupView,
     history::{History, is_proven, name, tag},
-    hold::HoldRecord,
     judge::{RolloutFacts, RolloutLimits},
-    message::Message,
     observed::{Neighbours, Observed, RefusalCause, RefusedApply, WorkloadFacts},
     order::Order,
     plan::common::denial,
     settings::Settings,
+    stored::{blocked::Block, deploy::DeployRequest, held_by::HoldRecord},
+    support::message::Message,
 };
 
 /// The bake time after a rollback to a version that is known to work, which need only show that its

@@ -7,8 +7,9 @@ use belay_api::{Release, annotations::AnnotationKey};
 
 use super::Target;
 use crate::{
-    annotations::{Piped, annotation},
-    history::{Cause, open_activation},
+    annotations::annotation,
+    history::open_activation,
+    stored::{piped::Piped, run_causes::Cause},
 };
 
 impl<'a> Target<'a> {

@@ -9,9 +9,9 @@ use belay_api::{Release, release::ContainerImage};
 
 use super::Target;
 use crate::{
-    digests::Digests,
     observed::{ImageAnswer, ImageDetails},
     selection::Versions,
+    stored::digests::Digests,
 };
 
 /// The fixed tag points to a new index that has the same manifests as a Release's image.

@@ -237,7 +237,7 @@ fn check_outcome(world: &World, story: Story) -> Result<(), String> {
     let ready = ready(world);
     let verdict = verdict(world, &format!("v{wanted}"));
     if !["Ready", "RolledBack"].contains(&ready.as_str())
-        || verdict != Some(belay_api::gates::Verdict::Healthy)
+        || verdict != Some(belay_api::release::Verdict::Healthy)
     {
         return Err(format!("{ready}, {verdict:?}: {:?}", world.target()));
     }

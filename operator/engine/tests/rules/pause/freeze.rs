@@ -3,7 +3,7 @@
 use belay_api::{
     annotations::{AnnotationKey, PauseMode},
     conditions::find,
-    gates::WaitReason,
+    target::WaitReason,
 };
 use belay_engine::{observed::PauseKind, plan::Lookup};
 use rstest::rstest;

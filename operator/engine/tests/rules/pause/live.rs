@@ -1,6 +1,6 @@
 //! How long a claim is kept, what happens if someone removes it, and what ends it.
 
-use belay_api::{annotations::AnnotationKey, gates::Verdict, rollback::InitiatorType};
+use belay_api::{annotations::AnnotationKey, release::Verdict, rollback::InitiatorType};
 use belay_engine::{
     observed::{Fact, PauseKind, RefusalCause, SourceAnswer},
     plan::{Lookup, Step},

@@ -4,9 +4,9 @@
 use belay_api::{Duration, annotations::AnnotationKey};
 use belay_engine::{
     observed::{ClaimFacts, Observed},
-    pause::PauseClaim,
     plan::{Step, end_unfollowed_claim, plan},
     settings::Settings,
+    stored::pause_owner::PauseClaim,
 };
 use rstest::rstest;
 use serde::Deserialize as _;

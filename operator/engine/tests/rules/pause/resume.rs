@@ -1,10 +1,7 @@
 //! After a successful rollout, the operator confirms that autoscaling has resumed before it starts
 //! the bake, or reports that it could not.
 
-use belay_api::{
-    annotations::AnnotationKey,
-    gates::{Verdict, WaitReason},
-};
+use belay_api::{annotations::AnnotationKey, release::Verdict, target::WaitReason};
 use belay_engine::{
     observed::{HpaFacts, PauseKind},
     plan::Lookup,

@@ -2,9 +2,9 @@
 
 use belay_api::{annotations::AnnotationKey, conditions::find, rollback::InitiatorType};
 use belay_engine::{
-    deploy::DeployRequest,
     observed::{Fact, ImageAnswer, SourceAnswer},
     selection::{Shortlist, SourceQuery},
+    stored::deploy::DeployRequest,
 };
 use rstest::rstest;
 

@@ -246,6 +246,11 @@ impl AnnotationKey {
         matches!(self.row(), OnWorkload(_))
     }
 
+    /// Whether only Belay's programs write this annotation.
+    pub fn is_written_by_belay(self) -> bool {
+        self.row() == WrittenByBelay
+    }
+
     /// The annotations of one usage. For those of a workload, use [`Self::of_workloads`].
     pub(crate) fn with_usage(usage: Usage) -> impl Iterator<Item = Self> {
         Self::ALL.iter().copied().filter(move |key| key.row() == usage)

@@ -9,16 +9,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(crate) use self::key::Usage;
 pub use self::key::{AnnotationKey, DefaultValue};
-#[expect(deprecated, reason = "earlier versions export these names here")]
-pub use crate::deprecated::{
-    ApplicationAnnotation, BackupAnnotation, GroupAnnotation, MigrationAnnotation,
-    NamespaceAnnotation, OwnAnnotation, ProgressAnnotation, ReleaseAnnotation, RolloutAnnotation,
-    TargetAnnotation,
-};
 use crate::{
     limits,
     names::is_dns1123_subdomain,
-    values::{NamedValue, named_values},
+    values::{NamedValue as _, named_values},
 };
 
 /// The default annotation prefix.
@@ -46,7 +40,7 @@ impl AnnotationPrefix {
     }
 
     /// Returns an annotation's full key, such as `belay.dev/repo`.
-    pub fn key(&self, annotation: impl Annotation) -> String {
+    pub fn key(&self, annotation: AnnotationKey) -> String {
         [&self.0, "/", annotation.as_str()].concat()
     }
 
@@ -101,11 +95,6 @@ impl<'de> Deserialize<'de> for AnnotationPrefix {
         crate::values::deserialize_str(deserializer)
     }
 }
-
-/// An annotation's name: an [`AnnotationKey`], or a value of a deprecated enum.
-pub trait Annotation: NamedValue {}
-
-impl Annotation for AnnotationKey {}
 
 named_values! {
     "pause mode";

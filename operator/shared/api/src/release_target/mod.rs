@@ -4,6 +4,7 @@
 mod events;
 mod gate;
 mod reasons;
+mod waiting;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -15,14 +16,14 @@ pub use self::{
     events::EventReason,
     gate::{Attention, Gate},
     reasons::{Note, ProgressingReason, StalledReason, TargetState, UpdateStep},
+    waiting::{ForgeBudget, WaitReason},
 };
 use crate::{
     annotations::PauseMode,
-    gates::{ForgeBudget, WaitReason},
     limits,
     reasons::BlockedReason,
     schema::{self, RootSchema, rule, rule_at},
-    values::{NamedValue as _, Open},
+    values::Open,
 };
 
 /// The top-level fields of a ReleaseTarget. It has none but `metadata` and `status`.
@@ -294,7 +295,7 @@ pub struct CandidateStatus {
     /// The check that keeps this version from being deployed. Absent if it passes all checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "gate_schema")]
-    pub gate: Option<Open<ReleasedGate>>,
+    pub gate: Option<Open<Gate>>,
 
     /// A human-readable reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -307,30 +308,19 @@ pub struct CandidateStatus {
     pub since: Option<Time>,
 }
 
-/// The type of the field [`CandidateStatus::gate`], which cannot change because it is public.
-#[expect(deprecated, reason = "a public field of earlier versions has this type")]
-type ReleasedGate = crate::deprecated::Gate;
-
 impl CandidateStatus {
     /// Creates a candidate without a message or a time.
     pub fn new(tag: &str, gate: Option<Gate>) -> Self {
-        let gate = gate.map(|gate| Open::parse(gate.as_str()));
-        Self { tag: tag.to_owned(), gate, message: None, since: None }
-    }
-
-    /// Returns the candidate's gate. Prefer this to the field of the same name, whose type has only
-    /// the gates of Belay's first version.
-    pub fn gate(&self) -> Option<Open<Gate>> {
-        self.gate.as_ref().map(|gate| Open::parse(gate.as_str()))
+        Self { tag: tag.to_owned(), gate: gate.map(Open::from), message: None, since: None }
     }
 
     /// Returns the candidate's gate, unless it has none or this version does not know it.
     pub fn known_gate(&self) -> Option<Gate> {
-        self.gate()?.known()
+        self.gate.as_ref()?.known()
     }
 }
 
-/// The schema allows all gates, although the field's type has only some.
+/// Unlike the derived schema, this does not allow `null`.
 fn gate_schema(generator: &mut SchemaGenerator) -> Schema {
     Gate::json_schema(generator)
 }

@@ -7,12 +7,12 @@
 
 use self::UpdateStep::{Apply, Health, Image, Policy, Release, Rollout};
 use crate::{
-    conditions::{State, TargetCondition, note_state, states},
+    conditions::{State, TargetCondition, states},
     next_step::{
         ADD_CAPACITY,
         NextStep::{
-            Adopt, Advice, Allow, DescribeJob, Doctor, History, JobLogs, Leave, Owners, PodLogs,
-            Publish, Resume, ResumeRollout, RollBack, Status, Watch, Why,
+            Adopt, Advice, Allow, DescribeJob, History, JobLogs, Leave, Owners, PodLogs, Publish,
+            Resume, ResumeRollout, RollBack, Status, Watch, Why,
         },
     },
     reasons::{HeldReason, TargetReadyReason},
@@ -152,9 +152,6 @@ table! {
         /// Another field manager owns the image, and Belay does not overwrite it without your
         /// consent.
         FieldConflict = "FieldConflict", Apply => [Adopt, Owners],
-        /// The API server does not permit the operator to read or write what it must.
-        [reserved] Forbidden = "Forbidden", Apply
-            => [Advice("compare the operator's Role with its chart"), Doctor],
         /// The API server or an admission check rejects the change to the workload.
         ApplyRefused = "ApplyRefused", Apply => [
             Advice("make the image meet the admission policy, or ask the cluster admin; Belay \
@@ -351,8 +348,8 @@ named_values! {
         /// The source cannot be read, and this note's message is the repository and the time of its
         /// last read, with a space between them.
         SourceLastRead = "SourceLastRead",
-        /// An earlier version of Belay refused this workload, so updates begin only after a person
-        /// has held and resumed the target.
+        /// The target was stalled because its containers come from several image repositories, so
+        /// updates begin only after a person has held and resumed it.
         OptInNeeded = "OptInNeeded" => [Why],
         /// On a Release that a pipeline deploys: the message is the prefix of the annotations that
         /// its operator reads.
@@ -366,7 +363,38 @@ named_values! {
     }
 }
 
-note_state!(Note);
+/// A note's type and reason are the same word.
+impl State for Note {
+    fn all() -> Vec<Self> {
+        Self::ALL.to_vec()
+    }
+
+    fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue> {
+        // Both must name a note. The type decides which one it is.
+        parse::<Self>(reason)?;
+        parse(condition_type)
+    }
+
+    fn condition_type(self) -> &'static str {
+        self.as_str()
+    }
+
+    fn reason(self) -> &'static str {
+        self.as_str()
+    }
+
+    fn describe(self) -> &'static str {
+        NamedValue::describe(self)
+    }
+
+    fn next_steps(self) -> &'static [&'static str] {
+        NamedValue::next_steps(self)
+    }
+
+    fn is_reserved(self) -> bool {
+        Self::RESERVED.contains(&self)
+    }
+}
 
 states! {
     /// Every condition of a ReleaseTarget with its reason, except the notes.

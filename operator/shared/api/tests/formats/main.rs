@@ -1,4 +1,3 @@
 //! Tests how objects and values are written as JSON.
 
 mod objects;
-mod spellings;

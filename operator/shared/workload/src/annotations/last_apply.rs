@@ -10,7 +10,7 @@ use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_ownership::{Entry, FieldPath, Operation, Ownership};
 use serde_json::Value;
 
-use crate::managers::is_kubectl_apply;
+use crate::{managers::is_kubectl_apply, stored::piped::Piped};
 
 /// The annotation in which a client-side apply keeps a copy of its manifest.
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -96,7 +96,7 @@ impl<'a> LastApply<'a> {
     /// none. `live` is the workload's count.
     pub fn replicas_in_file(&self, live: i64) -> Option<Value> {
         if self.annotation(AnnotationKey::Piped).is_some() {
-            return Some(super::Piped::parse(self.piped()?)?.replicas.into());
+            return Some(Piped::parse(self.piped()?)?.replicas.into());
         }
 
         // `belay` marks every manifest whose count it replaces, so this one has the file's.

@@ -5,7 +5,6 @@
 
 mod last_apply;
 mod managers;
-mod piped;
 mod problem;
 mod read;
 mod repo;
@@ -22,11 +21,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use self::{
     last_apply::{LAST_APPLIED, LastApply},
     managers::Adopt,
-    piped::Piped,
     problem::AnnotationProblem,
     read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations, target_name},
     repo::{InvalidRepo, RepoSlug},
-    settings::{Hold, TargetSettings},
+    settings::{Hold, TargetSettings, stops_updates},
     source::{InvalidSource, Source},
     unknown::{is_unknown, unknown_annotations},
     window::Windows,

@@ -123,6 +123,11 @@ impl TargetSettings {
     }
 }
 
+/// Whether this value of the annotation `hold` stops updates. Every value does, except `false`.
+pub fn stops_updates(hold: &str) -> bool {
+    hold != "false"
+}
+
 /// The `hold` annotation, with which a person stops updates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hold {

@@ -1,16 +1,17 @@
-//! Corrects the records in which an earlier Belay counted a tag as the wrong version.
+//! Corrects the records that count a tag as the wrong version.
 //!
-//! Belay 0.3.0 took a ticket or a date for the version. Up to 0.4.0, it also cut a version down to
-//! as many numbers as the running tag had.
+//! A record without `release` may have a ticket or a date in place of the version. One without
+//! `shorterTag` may have a version that is cut down to as many numbers as the running tag had.
 //!
 //! The stored record stays as it is. Upgrading Belay must deploy nothing, so the operator goes on
 //! selecting updates from the wrong version until a person has run `deploy` once more.
 
 use belay_api::Release;
 
-use super::{Chosen, OrdinaryRelease, OrdinaryTags, has_form_of, version_in_choice, version_of};
+use super::{has_form_of, version_in_choice, version_of};
 use crate::{
     release::{is_named_after_image, name, previous_release, tag},
+    stored::chosen::{Chosen, OrdinaryRelease, OrdinaryTags},
     version::{TagParts, TagPattern},
 };
 
@@ -57,7 +58,7 @@ pub(super) fn correct(records: &mut [(&Release, Chosen)], pattern: &TagPattern) 
     }
 }
 
-/// The right tags, if Belay 0.3.0 took a ticket or a date for the version. The record does not name
+/// The right tags, if the record has a ticket or a date for the version. It does not name
 /// the version that the choice replaced, but `blocks_up_to` is that one or an update of it.
 fn without_ticket(
     release: &Release,

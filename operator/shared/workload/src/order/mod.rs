@@ -6,18 +6,15 @@
 
 mod miscount;
 mod numbers;
-mod record;
 
 use belay_api::{AnnotationPrefix, Release};
 use jiff::Timestamp;
 
-pub use self::{
-    numbers::{has_form_of, starts_with_version, version_in_choice, version_of},
-    record::{Chosen, OrdinaryRelease, OrdinaryTags},
-};
+pub use self::numbers::{has_form_of, starts_with_version, version_in_choice, version_of};
 use crate::{
     image::ImageRef,
     release::{first_image, tag},
+    stored::chosen::{Chosen, OrdinaryTags, renumber},
     version::{Rank, TagPattern, Version},
 };
 
@@ -112,9 +109,7 @@ impl Order {
         let version = Version::find(image_tag)?;
         let tags = self.choices.iter().filter_map(|choice| choice.record.counts_as.as_ref());
         tags.filter_map(|tags| tags.shorter_tag.as_deref())
-            .filter(|shorter| {
-                record::renumber(shorter, &version, 0) == *shorter && *shorter != image_tag
-            })
+            .filter(|shorter| renumber(shorter, &version, 0) == *shorter && *shorter != image_tag)
             .max_by_key(|shorter| shorter.len())
     }
 }

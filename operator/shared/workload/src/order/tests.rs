@@ -5,7 +5,7 @@ use super::*;
 use crate::version::TagKind;
 
 /// The Releases of `history`, each of which has replaced the one before. `TAG=COUNTED` is a choice.
-/// `~` in place of `=` marks a preview, and `?` a record of Belay 0.3.0.
+/// `~` in place of `=` marks a preview, and `?` a record without `release`.
 fn order(history: &str) -> Order {
     let mut releases: Vec<Release> = Vec::new();
     let mut replaced = "";

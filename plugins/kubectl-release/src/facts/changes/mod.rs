@@ -8,7 +8,7 @@
 mod difference;
 mod revisions;
 
-use belay_engine::history::Began;
+use belay_engine::stored::run_causes::Began;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 

@@ -3,7 +3,10 @@
 
 use std::cmp::Reverse;
 
-use belay_engine::history::{self, Began, activations};
+use belay_engine::{
+    history::{self, activations},
+    stored::run_causes::Began,
+};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt as _;

@@ -7,9 +7,8 @@ use belay_api::{
     NamedValue,
     annotations::{AnnotationKey, Mode},
     conditions::TargetCondition,
-    gates::WaitReason,
     reasons::{HealthyReason, HeldReason, TargetReadyReason},
-    target::{Attention, Gate, Note, ProgressingReason, StalledReason, UpdateStep},
+    target::{Attention, Gate, Note, ProgressingReason, StalledReason, UpdateStep, WaitReason},
 };
 use belay_engine::{
     advice::{Explanation, explain},
@@ -325,7 +324,7 @@ fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
 
 fn from_candidate(evidence: &Evidence<'_>) -> Option<Cause> {
     let candidate = selected_candidate(evidence.status)?;
-    let reason = candidate.gate()?;
+    let reason = candidate.gate.as_ref()?;
     let gate = reason.known();
     let step = match gate {
         // A gate without a step stops a candidate that would not be an update anyway.

@@ -368,10 +368,10 @@ impl<'a> Upgrade<'a> {
         } else if chart_value.is_none()
             && self.record.status == "failed"
             && self.deployed.find(object).is_err()
-            && !drift.owners.iter().any(|owner| self.settings.was_kept_without_comments(owner))
+            && !drift.owners.iter().any(|owner| self.settings.is_kept_in_doubt(owner))
         {
-            // The failed revision may come from a version of `belay` that wrote no comments, and no
-            // deployed one can be compared. So `belay` cannot know whether it delivered the value.
+            // The failed revision has no comment on the field, and no deployed one can be compared.
+            // So `belay` cannot know whether it delivered the value.
             Remedy::Overwritten
         } else {
             Remedy::KeptWithAll

@@ -56,8 +56,7 @@ fn add_live_state(workload: &mut ChartWorkload, live: &LiveWorkload, prefix: &An
         }
     }
 
-    // Earlier versions of `belay` stripped an image without saving it in a comment, so the record
-    // may lack the container.
+    // A revision may lack the comment on a stripped image, and so the container.
     for container in &live.containers {
         if workload.containers.iter().all(|known| known.name != container.name) {
             workload.containers.push(container.without_owners());

@@ -11,7 +11,7 @@ use belay_api::{
 use belay_engine::{
     advice::{cause_in_reason, failure},
     history::{self, activations, condition, images, last_activation, revision},
-    stored::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator},
+    stored::run_causes::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator},
 };
 use jiff::{SignedDuration, Timestamp};
 

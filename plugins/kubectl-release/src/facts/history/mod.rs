@@ -12,9 +12,8 @@ use belay_api::{
 };
 use belay_engine::{
     advice::failure_sentence,
-    approval::{Approved, Rejected},
-    deploy::Chosen,
     history::{self, activations, last_activation},
+    stored::{approved::Approved, chosen::Chosen, rejected::Rejected},
 };
 use jiff::Timestamp;
 

@@ -3,13 +3,13 @@
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
     annotations::annotation,
-    deploy::{DeployRequest, Refusal},
     observed::{Fact, Observed, SourceAnswer},
     plan::{
         DeployForecast, HelmForecast, foresee_deploy, foresee_helm_deploy, why_request_is_closed,
     },
     selection::Versions,
     settings::Settings,
+    stored::deploy::{DeployRequest, Refusal},
 };
 use jiff::Timestamp;
 

@@ -4,14 +4,20 @@
 //! has succeeded then even if the next job's version has replaced it since.
 
 use belay_api::{
-    Release, annotations::AnnotationKey, gates::Verdict, release::Activation, target::StalledReason,
+    Release,
+    annotations::AnnotationKey,
+    release::{Activation, Verdict},
+    target::StalledReason,
 };
 use belay_engine::{
-    block::{Block, MIGRATION_ORDINAL},
-    deploy::{Chosen, DeployRequest},
     history::{self, has_finished_rollout, must_roll_back, name, tag, verdict},
     image::ImageRef,
-    migration::{MigrationOutcome, MigrationRecord},
+    stored::{
+        blocked::{Block, MIGRATION_ORDINAL},
+        chosen::Chosen,
+        deploy::DeployRequest,
+        migration::{MigrationOutcome, MigrationRecord},
+    },
 };
 use kube::ResourceExt;
 

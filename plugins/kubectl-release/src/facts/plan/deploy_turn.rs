@@ -4,10 +4,12 @@
 //! first job fail, or leave a migration without its update.
 
 use belay_engine::{
-    deploy::{Acceptance, DeployRequest},
     history::tag,
-    migration::{MigrationOutcome, MigrationRecord},
     plan::Choice,
+    stored::{
+        deploy::{Acceptance, DeployRequest},
+        migration::{MigrationOutcome, MigrationRecord},
+    },
 };
 use jiff::SignedDuration;
 

@@ -1,6 +1,6 @@
 //! Puts the consequences of a rollback into words.
 
-use belay_api::{AnnotationPrefix, Release, gates::Verdict};
+use belay_api::{AnnotationPrefix, Release, release::Verdict};
 use belay_engine::history::{self, images, last_activation};
 use jiff::Timestamp;
 

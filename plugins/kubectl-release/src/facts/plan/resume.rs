@@ -10,9 +10,9 @@ use belay_api::{
     target::{CandidateStatus, Gate},
 };
 use belay_engine::{
-    approval::Rejected,
     history::{images, is_same_tag, tag},
     plan::{ClosedGate, UpdateForecast, foresee_next_update},
+    stored::rejected::Rejected,
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;

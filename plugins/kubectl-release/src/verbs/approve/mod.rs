@@ -13,8 +13,8 @@ use belay_api::{
 };
 use belay_engine::{
     advice::Suggestion,
-    approval::{Approved, pinned_images},
     history::{images, is_same_tag, label, revision, tag},
+    stored::approved::{Approved, pinned_images},
 };
 use clap::Args;
 
@@ -264,7 +264,7 @@ fn find_release_to_approve<'s>(
     let why = if let Some(why) = target.why_read_only() {
         why.to_owned()
     } else if let Some(candidate) = candidate
-        && let Some(gate) = candidate.gate()
+        && let Some(gate) = &candidate.gate
         && let Some(message) = &candidate.message
         && !matches!(gate.known(), Some(Gate::Approval | Gate::Window))
     {

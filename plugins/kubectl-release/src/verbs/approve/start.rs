@@ -9,9 +9,8 @@ use belay_api::{
     target::{CandidateStatus, Gate, StalledReason},
 };
 use belay_engine::{
-    annotations::Windows,
+    annotations::{Windows, stops_updates},
     history::{is_same_tag, last_activation},
-    hold::stops_updates,
     plan::ClosedGate,
 };
 use jiff::Timestamp;

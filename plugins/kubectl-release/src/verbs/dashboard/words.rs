@@ -1,6 +1,6 @@
 //! Makes sentences of the messages that the page shows.
 
-use belay_engine::commits;
+use belay_engine::support::commits;
 use jiff::Timestamp;
 
 pub(super) fn list_versions(serving: &[String]) -> String {

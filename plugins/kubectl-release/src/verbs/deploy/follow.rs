@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use belay_api::NextStep;
 use belay_engine::{
-    deploy::{Acceptance, DeployRequest, TIME_TO_ANSWER},
     history::{images, tag},
     image::ImageRef,
+    stored::deploy::{Acceptance, DeployRequest, TIME_TO_ANSWER},
     version::VersionId,
 };
 use tokio::time::Instant;

@@ -2,8 +2,8 @@
 
 use belay_api::{NextStep, shell::quote};
 use belay_engine::{
-    deploy::{Refusal, RefusalKind},
     history::tag,
+    stored::deploy::{Refusal, RefusalKind},
 };
 use jiff::Timestamp;
 

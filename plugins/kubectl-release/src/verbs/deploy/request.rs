@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 
 use belay_api::annotations::AnnotationKey;
-use belay_engine::{annotations::annotation, deploy::DeployRequest};
+use belay_engine::{annotations::annotation, stored::deploy::DeployRequest};
 use kube::{
     ResourceExt as _,
     api::{ApiResource, DynamicObject, Patch},

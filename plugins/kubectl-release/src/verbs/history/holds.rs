@@ -7,8 +7,8 @@ use belay_api::{
     AnnotationPrefix, annotations::AnnotationKey, conditions::find, target::TargetStatus,
 };
 use belay_engine::{
-    annotations::annotation,
-    hold::{HoldRecord, stops_updates},
+    annotations::{annotation, stops_updates},
+    stored::held_by::HoldRecord,
 };
 use futures::future::join_all;
 use jiff::Timestamp;

@@ -1,6 +1,6 @@
 //! The object whose owners are shown.
 
-use belay_api::{AnnotationPrefix, annotations::Annotation};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_ownership::Ownership;
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ impl OwnedObject {
         name_of(&self.value)
     }
 
-    pub(super) fn annotation(&self, name: impl Annotation) -> Option<&str> {
+    pub(super) fn annotation(&self, name: AnnotationKey) -> Option<&str> {
         let annotations = self.value.pointer("/metadata/annotations")?;
         annotations.get(self.prefix.key(name))?.as_str()
     }

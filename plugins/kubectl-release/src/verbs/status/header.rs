@@ -3,9 +3,8 @@
 use belay_api::{
     Duration,
     annotations::AnnotationKey,
-    gates::WaitReason,
     reasons::{HealthyReason, TargetReadyReason},
-    target::ProgressingReason,
+    target::{ProgressingReason, WaitReason},
 };
 use belay_engine::history::reason;
 use jiff::SignedDuration;

@@ -7,8 +7,8 @@ use std::{
 };
 
 use belay_api::{
-    NamedValue as _, Release, Rollback, conditions::find, gates::Verdict,
-    names::PAUSE_FIELD_MANAGER,
+    NamedValue as _, Release, Rollback, conditions::find, names::PAUSE_FIELD_MANAGER,
+    release::Verdict,
 };
 use belay_suite::keda;
 use futures::StreamExt as _;

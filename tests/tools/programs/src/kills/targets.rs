@@ -1,7 +1,7 @@
 //! The soak's targets. Each follows its own repository and rolls out one release after another.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::gates::Verdict;
+use belay_api::release::Verdict;
 use belay_suite::{keda, operator::Bed, random::SplitMix64};
 use belay_testkit::{
     github::NewRelease,

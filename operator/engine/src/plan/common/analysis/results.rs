@@ -16,13 +16,14 @@ use belay_api::{
 
 use super::{Deployer, analysis_started, has_reason};
 use crate::{
-    analysis::{AnalysisFacts, AnalysisRunFacts, CheckState, Checks, RunResult, TemplateCheck},
+    analysis::{AnalysisFacts, AnalysisRunFacts, RunResult},
     history::{History, condition, last_activation, tag},
     plan::{
         Step,
         common::objects::{put_condition, update_release},
         findings::Findings,
     },
+    stored::checks::{CheckState, Checks, TemplateCheck},
 };
 
 /// Whether a template counts towards a condition. Every template counts towards `AnalysisPassed`.
@@ -216,7 +217,7 @@ fn combine(
         }
         (Some((RunResult::Successful, _)), _) => (Some(RunResult::Successful), String::new()),
         (Some((result, why)), _) => (Some(result), why),
-        // Earlier versions of Belay did not store the checks.
+        // An analysis may be under way on a Release that has no stored checks.
         (None, Some(AnalysisInProgress | AnalysisError)) if checks.is_none() => {
             (Some(RunResult::Error), "its AnalysisRuns are gone".to_owned())
         }

@@ -12,7 +12,7 @@ pub(crate) use self::recheck::{Recheck, avoids_gone_images, recheck};
 use crate::{
     observed::{Fact, ImageAnswer},
     plan::{Lookup, findings::Findings, target_view::Target},
-    time,
+    support::time,
 };
 
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);

@@ -9,12 +9,12 @@ use jiff::Timestamp;
 
 use super::is_from_before_push;
 use crate::{
-    digests::Digests,
     history::{self, created, is_healthy, is_system, version},
     image::{ImageRef, is_digest},
     observed::{Fact, ImageAnswer},
     plan::{IntendedImage, target_view::Target},
-    time,
+    stored::digests::Digests,
+    support::time,
 };
 
 /// Whether a Rollback avoids a Release whose images are gone. An automatic one always does. For a

@@ -1,7 +1,7 @@
 //! The key facts of a target, such as its version and its source.
 
 use belay_api::annotations::{AnnotationKey, Mode};
-use belay_engine::{annotations::Source, commits};
+use belay_engine::{annotations::Source, support::commits};
 
 use super::PageInputs;
 use crate::{

@@ -1,7 +1,7 @@
 //! A target's timeline, with a button for each version that it can roll back to.
 
 use belay_api::reasons::HealthyReason;
-use belay_engine::{approval::Rejected, history::reason};
+use belay_engine::{history::reason, stored::rejected::Rejected};
 
 use super::{Badge, PageInputs};
 use crate::{

@@ -4,7 +4,7 @@ use belay_api::{
     annotations::AnnotationKey,
     target::{CandidateStatus, Gate},
 };
-use belay_engine::{approval::Approved, history::tag};
+use belay_engine::{history::tag, stored::approved::Approved};
 
 use super::{Badge, PageInputs};
 use crate::{
@@ -48,7 +48,7 @@ impl PageInputs<'_> {
 
         let mut versions = Vec::new();
         for candidate in &status.candidates {
-            let Some(gate) = candidate.gate() else { continue };
+            let Some(gate) = &candidate.gate else { continue };
             if !is_eligible(candidate) && out_of_range.as_ref() != Some(&candidate.tag) {
                 continue;
             }

@@ -19,10 +19,10 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::Source,
-    digests::Digests,
     history::{self, has_finished_rollout, images, is_same_tag, must_roll_back, open_activation},
     image::ImageRef,
     order::Order,
+    stored::digests::Digests,
     version::VersionId,
 };
 use tokio::time::Instant;

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_api::ReleaseTarget;
 use belay_engine::{
     Timestamp,
-    failure_log::{FailureLog, LogQuery, LogSource, LogSubject, MAX_BYTES},
+    stored::failure_log::{FailureLog, LogQuery, LogSource, LogSubject, MAX_BYTES},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kube::{

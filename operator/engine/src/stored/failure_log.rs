@@ -1,4 +1,4 @@
-//! The annotation `failure-log` of a ReleaseTarget. This is a stored format.
+//! The annotation `failure-log` of a ReleaseTarget.
 //!
 //! A rollback deletes the pods of a failed version, and their logs with them. So Belay can keep the
 //! last lines of one container. They may hold secrets, so only [`FailureLog`] has them. The
@@ -6,14 +6,18 @@
 
 use std::fmt;
 
-use belay_api::{Release, gates::Verdict, reasons::HealthyReason, release::Activation};
+use belay_api::{
+    Release,
+    reasons::HealthyReason,
+    release::{Activation, Verdict},
+};
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     history::{activations, end_time, is_same, tag, verdict},
-    text,
+    support::text,
 };
 
 /// The most lines that are kept. Both limits fit a JVM's stack trace with its message.

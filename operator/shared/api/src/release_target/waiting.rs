@@ -1,10 +1,5 @@
-//! What a target waits for, and how an activation ends.
-//!
-//! The gates themselves have moved to [`crate::target::Gate`]. This module keeps its name, because
-//! other programs import it.
+//! What a target waits for, and how many requests to GitHub it has left.
 
-#[expect(deprecated, reason = "earlier versions export these names here")]
-pub use crate::deprecated::{Gate, SelectionNote};
 use crate::{
     next_step::NextStep::{Advice, Allow},
     values::named_values,
@@ -60,20 +55,5 @@ named_values! {
         /// No requests are left, so Belay waits for the reset.
         Exhausted = "exhausted"
             => [Advice("give the operator a token, or a longer `pollInterval`")],
-    }
-}
-
-named_values! {
-    "verdict";
-    /// The outcome of an activation (`status.activations[].verdict`).
-    pub enum Verdict {
-        /// It was judged healthy.
-        Healthy = "Healthy",
-        /// Its rollout or its bake failed.
-        Failed = "Failed",
-        /// It was rolled back before it was judged.
-        RolledBack = "RolledBack",
-        /// Another image took its place before it was judged.
-        Superseded = "Superseded",
     }
 }

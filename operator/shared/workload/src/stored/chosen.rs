@@ -1,4 +1,6 @@
-//! The annotation `chosen` of a Release, which is a stored format.
+//! The annotation `chosen` of a Release, which says that a person has deployed it by name.
+//!
+//! It is on the Release, where `kubectl rollout undo` cannot bring an earlier state back.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
 use jiff::Timestamp;
@@ -28,10 +30,10 @@ pub struct Chosen {
     pub counts_as: Option<OrdinaryTags>,
     /// The highest version that a rollback from this one blocks too.
     pub blocks_up_to: VersionId,
-    /// Whether the version that it counts as had been released. Belay 0.3.0 did not record that.
+    /// Whether the version that it counts as had been released. A record may lack this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<OrdinaryRelease>,
-    /// The tags that an earlier Belay counted it as by mistake. `counts_as` is corrected then.
+    /// The tags that the stored record counts it as by mistake. `counts_as` is corrected then.
     #[serde(skip)]
     pub miscounted_as: Option<OrdinaryTags>,
 }
@@ -83,7 +85,7 @@ impl Chosen {
     }
 
     /// Whether the record applies. If the Release has run before, it does only from its next run.
-    pub(super) fn applies_to(&self, release: &Release) -> bool {
+    pub(crate) fn applies_to(&self, release: &Release) -> bool {
         activations(release).is_empty() || self.run(release).is_some()
     }
 
@@ -93,7 +95,7 @@ impl Chosen {
     }
 
     /// Returns `None` if the chosen tag stands for itself.
-    pub(super) fn kind(&self) -> Option<TagKind> {
+    pub(crate) fn kind(&self) -> Option<TagKind> {
         let kind = TagKind::Choice { time: self.time, is_preview: self.is_preview() };
         self.counts_as.is_some().then_some(kind)
     }
@@ -128,7 +130,7 @@ impl OrdinaryTags {
 }
 
 /// Puts the numbers of `version` into a tag: as many as the tag has, but at least `count`.
-pub(super) fn renumber(tag: &str, version: &Version, count: usize) -> String {
+pub(crate) fn renumber(tag: &str, version: &Version, count: usize) -> String {
     let plain = TagParts { prefix: "", numbers: "0.0.0", suffix: "" };
     let parts = TagParts::parse(tag).unwrap_or(plain);
     let numbers: Vec<_> =

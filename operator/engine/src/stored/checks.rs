@@ -1,4 +1,4 @@
-//! The annotation `checks` of a Release. This is a stored format.
+//! The annotation `checks` of a Release.
 //!
 //! Belay creates an AnalysisRun of Argo Rollouts from each analysis template that applies. Runs can
 //! be deleted and templates skipped, so the runs alone do not show whether all checks passed. The
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The templates that apply to one activation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Checks {
+pub struct Checks {
     /// The activation's ordinal.
     pub(crate) ordinal: i64,
     /// Keyed by `KIND/NAME`.
@@ -35,6 +35,17 @@ pub(crate) enum CheckState {
     Run(String),
     /// The reason why it has no run.
     Skipped(String),
+}
+
+impl Checks {
+    /// Returns `None` if the annotation is damaged.
+    pub fn parse(annotation: &str) -> Option<Self> {
+        serde_json::from_str(annotation).ok()
+    }
+
+    pub fn to_annotation(&self) -> String {
+        serde_json::json!(self).to_string()
+    }
 }
 
 impl TemplateCheck {

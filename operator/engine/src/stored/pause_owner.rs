@@ -1,4 +1,4 @@
-//! The `pause-owner` annotation, with which Belay claims the pause of a ScaledObject.
+//! The annotation `pause-owner` of a ScaledObject, with which Belay claims its pause.
 //!
 //! A claim names its operator and Release. It can therefore be found, renewed and dropped from the
 //! ScaledObject alone, even if the workload's annotations have changed.
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Size limit of the annotation.
 const MAX_LENGTH: usize = 2048;
 
-/// The annotation's value, which is a stored format.
+/// The annotation's value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PauseClaim {

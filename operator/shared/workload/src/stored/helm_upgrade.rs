@@ -1,4 +1,5 @@
-//! The annotation `helm-upgrade`, which `belay` writes on a workload before Helm upgrades it.
+//! The annotation `helm-upgrade`, which `belay` writes on a workload before Helm upgrades it. The
+//! operator saves a copy on a Release.
 //!
 //! Helm's revisions store old images, and a rollback calls no post-renderer. Say that the operator
 //! has updated a workload from 1.0.0 to 1.0.1, and an upgrade then changes a setting and is rolled
@@ -30,14 +31,19 @@ pub struct UpgradeMark {
     pub unguarded: BTreeSet<String>,
     /// The time until which the upgrade may still be running.
     pub until: Timestamp,
-    /// What `belay` found when the upgrade began. Marks that version 0.1.1 wrote lack this field,
-    /// and mean nothing once `until` has passed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub start: Option<UpgradeStart>,
+    pub start: UpgradeStart,
+}
+
+/// The older shape of a mark. Its images mean nothing without a start, so they are not read.
+#[derive(Deserialize)]
+struct MarkWithoutStart {
+    #[serde(default)]
+    unguarded: BTreeSet<String>,
+    until: Timestamp,
 }
 
 /// What `belay` found when the upgrade began.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UpgradeStart {
     /// When the upgrade began, by the API server's clock.
@@ -56,21 +62,20 @@ pub struct UpgradeStart {
 }
 
 impl UpgradeMark {
+    /// Returns `None` if the annotation is damaged. A mark without `start` keeps only its exception
+    /// in `helmGuard`, which the operator must still close.
     pub fn parse(annotation: &str) -> Option<Self> {
-        serde_json::from_str(annotation).ok()
+        if let Ok(mark) = serde_json::from_str(annotation) {
+            return Some(mark);
+        }
+
+        let MarkWithoutStart { unguarded, until } = serde_json::from_str(annotation).ok()?;
+        let start = UpgradeStart { time: until, ..UpgradeStart::default() };
+        Some(Self { unguarded, until, start, ..Self::default() })
     }
 
     pub fn to_annotation(&self) -> String {
         serde_json::json!(self).to_string()
-    }
-
-    /// The time that tells which of two marks of one workload is the later one. A mark of version
-    /// 0.1.1 has no start, so its end stands in for that.
-    pub fn time(&self) -> Timestamp {
-        match &self.start {
-            Some(start) => start.time,
-            None => self.until,
-        }
     }
 
     /// Whether both marks belong to the same upgrade. The comparison leaves out `until` and
@@ -86,7 +91,7 @@ impl UpgradeMark {
 
     /// Whether this image ran when the upgrade began.
     pub fn ran_at_start(&self, image: &str) -> bool {
-        self.start.as_ref().is_some_and(|start| contains_image(&start.keeps, image))
+        contains_image(&self.start.keeps, image)
     }
 
     /// Whether a person has accepted this image.
@@ -113,7 +118,7 @@ pub fn is_listed_as(listed: &str, image: &str) -> bool {
 
 /// Like [`is_listed_as`], but compares only what follows the last `/`, because an admission webhook
 /// may have redirected an image to a mirror.
-pub(crate) fn names_image(listed: &str, image: &str) -> bool {
+pub(super) fn names_image(listed: &str, image: &str) -> bool {
     is_listed_as(last_part(listed), last_part(image))
 }
 

@@ -13,7 +13,7 @@ use crate::annotations::annotation;
 /// How many entries a Release keeps.
 pub const MAX_LOGGED_HOLDS: usize = 10;
 
-/// One entry. The annotation is a list of them, and a stored format.
+/// One entry. The annotation is a list of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedHold {
     /// Whether it was on the namespace.
@@ -34,5 +34,9 @@ impl LoggedHold {
     pub fn all_from_release(release: &Release, prefix: &AnnotationPrefix) -> Vec<Self> {
         let text = annotation(&release.metadata, prefix, AnnotationKey::HoldLog);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+
+    pub fn to_annotation(entries: &[Self]) -> String {
+        serde_json::json!(entries).to_string()
     }
 }

@@ -1,4 +1,4 @@
-//! Holds and freezes: whether one is set, and who set it, when and why.
+//! The annotation `held-by` of a workload or a Namespace: who has set its hold, when and why.
 
 use std::fmt;
 
@@ -8,14 +8,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use crate::{annotations::annotation, text};
+use crate::{annotations::annotation, support::text};
 
-/// Whether this value of the annotation `hold` stops updates. Every value does, except `false`.
-pub fn stops_updates(hold: &str) -> bool {
-    hold != "false"
-}
-
-/// The value of `held-by`, which is a stored format.
+/// The value of `held-by`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldRecord {
     /// The value of `hold` that it is about.

@@ -1,4 +1,4 @@
-//! The annotation `digests` of a Release. This is a stored format.
+//! The annotation `digests` of a Release.
 //!
 //! A tag may move, and the registry may delete an image index soon afterwards, so Belay records
 //! what it will need later.

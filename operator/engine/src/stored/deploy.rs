@@ -1,12 +1,15 @@
-//! The annotation `deploy` of a workload, which is a stored format.
+//! The annotation `deploy` of a workload: the request of `kubectl release deploy`, and the
+//! operator's answer.
+//!
+//! It is on the workload, so only somebody who may change that can make a request.
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey, limits};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    block::{Block, MIGRATION_ORDINAL},
-    text, time,
+    stored::blocked::{Block, MIGRATION_ORDINAL},
+    support::{text, time},
     version::VersionId,
     workload::facts::WorkloadFacts,
 };
@@ -68,7 +71,7 @@ pub struct Acceptance {
     /// How often the version's migration had failed by then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_migrations: Option<i32>,
-    /// Set if an earlier Belay had counted the running tag as a wrong version. Updates now go on.
+    /// Set if the running tag's record had counted it as a wrong version. Updates now go on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ends_miscount: bool,
 }

@@ -1,4 +1,4 @@
-//! The annotation `migration` of a Release. This is a stored format.
+//! The annotation `migration` of a Release.
 
 use belay_api::{
     AnnotationPrefix, Release, annotations::AnnotationKey, names::is_dns1123_subdomain,
@@ -91,10 +91,4 @@ pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
         MigrationRecord::from_release(release, prefix),
         Some(Ok(MigrationRecord { outcome: MigrationOutcome::Succeeded, .. }))
     )
-}
-
-/// The warning that an older version is running on the database schema of a newer version's
-/// migration.
-pub(crate) fn newer_schema_warning(running: &str, migrated: &str) -> String {
-    format!("{running} runs on the newer schema of {migrated}: Belay does not undo a migration")
 }

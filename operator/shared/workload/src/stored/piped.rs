@@ -1,4 +1,5 @@
-//! The annotation `piped`, in which a pipe through `belay` remembers what the file said.
+//! The annotation `piped` of a workload, in which a pipe through `belay` remembers what the file
+//! said. The operator saves a copy of the images on a Release.
 //!
 //! kubectl stores only `belay`'s output, which has the running image in place of the file's. So
 //! without this annotation, neither the next pipe nor the operator could tell whether somebody has
@@ -8,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::helm_upgrade::names_image;
 use crate::ContainerName;
-use crate::upgrade_mark::names_image;
 
 /// The value of the annotation, which is stored as JSON.
 ///
@@ -31,7 +32,7 @@ pub struct Piped {
 }
 
 impl Piped {
-    /// What version 0.8.0 wrote if it kept the running images. It says nothing about the file.
+    /// The older shape. It says only that `belay` has kept the running images.
     pub const OLD_VALUE: &str = "true";
 
     /// Returns `None` for [`Self::OLD_VALUE`], and for a damaged value.

@@ -1,7 +1,8 @@
-//! Blocks: versions that Belay refuses because they failed or were rolled back.
+//! The annotation `blocked` of a Release: the versions that Belay refuses because they failed or
+//! were rolled back.
 //!
-//! A block is stored as JSON in the `blocked` annotation of the Release that was abandoned. That
-//! Release is never deleted while the block is in effect.
+//! It is on the Release that was abandoned, which is never deleted while the block is in effect.
+//! The post-renderer reads only `to.tag`, to know where a rollback may go.
 
 use std::cmp::Ordering;
 
@@ -12,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use crate::{
     annotations::annotation,
     history::{activations, end_time, is_same_tag, last_activation, tag},
-    migration::MigrationRecord,
     order::Order,
     selection::Versions,
+    stored::migration::MigrationRecord,
     version::{Rank, TagKind, TagPattern, VersionId},
 };
 
@@ -46,8 +47,7 @@ pub struct Block {
     /// Set once a person has used the `allow` annotation to try a version despite this block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<Allowed>,
-    /// When `from` was abandoned. This is taken from the activation, so it also works for
-    /// annotations that older versions wrote.
+    /// When `from` was abandoned. This is not stored, but taken from the activation.
     #[serde(skip)]
     pub abandoned_at: Option<Timestamp>,
     /// For versions without dates: the highest patch of the minor version of `to` that existed when

@@ -1,14 +1,15 @@
-//! The annotation `comparison` of a Release that has failed. This is a stored format.
+//! The annotation `comparison` of a Release that has failed.
 //!
 //! The pods that show who is to blame are soon gone, so Belay stores what it has seen of them.
 
+use std::collections::BTreeSet;
+
 use belay_api::{
-    AnnotationPrefix, Release, annotations::AnnotationKey, gates::Verdict, reasons::AtFaultReason,
+    AnnotationPrefix, Release, annotations::AnnotationKey, reasons::AtFaultReason, release::Verdict,
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::PodSample;
 use crate::{
     annotations::annotation,
     history::{activations, next_ordinal, verdict},
@@ -37,6 +38,20 @@ pub struct Comparison {
     /// Whether the release's containers had run and failed in an earlier try too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_before: bool,
+}
+
+/// How the pods of one version did at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PodSample {
+    pub pods: usize,
+    pub failed: usize,
+    /// The containers in which they failed, as `NAME` or `init:NAME`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub containers: BTreeSet<String>,
+    /// Whether one of those containers had crashed repeatedly.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub crashed: bool,
 }
 
 impl Comparison {

@@ -1,4 +1,4 @@
-//! The annotation `healthy-template` of a Release. This is a stored format.
+//! The annotation `healthy-template` of a Release.
 
 use belay_api::Duration;
 use jiff::Timestamp;
@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct HealthyTemplate {
     /// A hash of the template, apart from the images that Belay updates and from restarts.
     pub hash: String,
-    /// The run that the other fields are about. It is 0 in the annotations of Belay 0.6 and
-    /// earlier, whose hashes include restarts.
+    /// The run that the other fields are about. The older shape lacks it, and so belongs to no
+    /// run. Its hash includes restarts.
     #[serde(default)]
     pub ordinal: i64,
     /// The hash of the latest change, until that has served for a bake. After an undo, it equals
@@ -27,4 +27,16 @@ pub struct HealthyTemplate {
     /// When the first outage began, of those since a template last served for a bake.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage_since: Option<Timestamp>,
+}
+
+impl HealthyTemplate {
+    /// Returns `None` if the annotation is damaged.
+    pub fn parse(annotation: &str) -> Option<Self> {
+        serde_json::from_str(annotation).ok()
+    }
+
+    pub fn to_annotation(&self) -> String {
+        // Serializing strings and times cannot fail.
+        serde_json::to_string(self).unwrap_or_default()
+    }
 }
