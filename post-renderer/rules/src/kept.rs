@@ -346,8 +346,6 @@ pub fn describe_acceptance(
         (Some(Ordering::Less), _) => {
             ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
         }
-        // A user's CI job may search for "Belay's migration, the CronJob", and would skip the
-        // migration in silence without those words.
         (_, Some(migration)) => format!(
             ". Belay's migration, the CronJob {migration}, does not run for it. Unless a hook \
              migrates, run `kubectl create job {} --from={} -n {}{}` after this {}",
