@@ -5,6 +5,7 @@ use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::folders::copy;
 use belay_testkit::operator::chart;
+use data_encoding::BASE64;
 use rstest::rstest;
 use serde_json::{Value, json};
 use tempfile::TempDir;
