@@ -7,6 +7,7 @@ use crate::{
     out::Console,
     print::{
         Style,
+        plan::Plan,
         style::{ColorChoice, is_utf8},
     },
 };
@@ -25,10 +26,10 @@ pub struct Session<'a> {
 #[derive(Debug, Default)]
 pub struct Review {
     /// The plan that the person has agreed to. It is `None` in the first run.
-    pub agreed_plan: Option<Vec<String>>,
+    pub agreed_plan: Option<Plan>,
     /// The plan of this run. It stays `None` if the verb has nothing to do, or fails before it has
     /// a plan.
-    pub plan: Option<Vec<String>>,
+    pub plan: Option<Plan>,
 }
 
 impl Review {

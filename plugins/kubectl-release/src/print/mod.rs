@@ -4,6 +4,7 @@ pub mod clean;
 mod json;
 pub mod jsonpath;
 pub mod object;
+pub mod plan;
 pub mod style;
 pub mod table;
 pub mod text;

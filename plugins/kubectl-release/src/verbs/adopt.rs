@@ -8,7 +8,7 @@ use kube::{api::DynamicObject, runtime::wait::await_condition};
 
 use super::{
     change::{OPERATOR_TIMEOUT, print_result},
-    plan::{Prompt, confirm_plan, row},
+    plan::{Prompt, confirm_plan},
     target::Target,
 };
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
         snapshot::Object,
         summary::TargetSummary,
     },
-    print::Line,
+    print::plan::{Plan, row},
     read::{SnapshotParts, api::api_resource},
 };
 
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<E
     };
 
     let prompt = Prompt::unless(args.yes, REFUSAL);
-    if !confirm_plan(plan_lines(&target, &adoption), prompt, &args.change, session)? {
+    if !confirm_plan(&build_plan(&target, &adoption), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -185,10 +185,8 @@ fn has_stall_ended(object: Option<&DynamicObject>) -> bool {
     TargetSummary::from_status(target.value.status.as_ref()).stalled.is_none()
 }
 
-fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
-    let mut lines = vec![
-        target.heading("Adopt"),
-        Line::new(),
+fn build_plan(target: &Target, adoption: &Adoption) -> Plan {
+    let mut rows = vec![
         row("container", format!("{}  {}", adoption.container, adoption.image)),
         row("held by", adoption.owners.clone()),
         row("once", "Belay's next update takes the image over, unless it changes before then"),
@@ -200,9 +198,8 @@ fn plan_lines(target: &Target, adoption: &Adoption) -> Vec<Line> {
         let image = &container.image;
         let forecast = Forecast::after_apply(&helm_release, live, container, image, prefix);
         for line in forecast.map(|forecast| forecast.lines()).unwrap_or_default() {
-            lines.push(row("helm, then", line));
+            rows.push(row("helm, then", line));
         }
     }
-    lines.push(Line::new());
-    lines
+    target.plan("Adopt", rows)
 }

@@ -7,14 +7,14 @@ use clap::Args;
 use super::{
     change::{handle_target_result, list_selected_targets, print_result},
     freeze::{self, FreezeAction},
-    plan::{preview_plan, row},
+    plan::preview_plan,
     target::Target,
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, parse_reason},
     facts::{explanation::can_roll_back, plan::Destination},
-    print::Line,
+    print::plan::{Plan, row},
     read::SnapshotParts,
 };
 
@@ -111,7 +111,7 @@ async fn hold_target(
 
     let current = target.snapshot.status().and_then(|status| status.current.clone());
     let running = current.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
-    if !preview_plan(plan_lines(&target, &running), &args.change, session)? {
+    if !preview_plan(&build_plan(&target, &running), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -154,18 +154,13 @@ fn print_notes(
     Ok(session.out.print_note(format!("hint: {hint}"))?)
 }
 
-fn plan_lines(target: &Target, running: &str) -> Vec<Line> {
-    let mut lines = vec![
-        target.heading("Hold"),
-        Line::new(),
-        row("runs", running),
-        row("stops", "every update, until somebody resumes the target"),
-    ];
-    lines.extend(target.describe_hold().map(|hold| row("replaces", hold)));
+fn build_plan(target: &Target, running: &str) -> Plan {
+    let mut rows =
+        vec![row("runs", running), row("stops", "every update, until somebody resumes the target")];
+    rows.extend(target.describe_hold().map(|hold| row("replaces", hold)));
     if let Some(others) = target.describe_other_members() {
-        lines.push(row("also", format!("stops updates of {others}")));
+        rows.push(row("also", format!("stops updates of {others}")));
     }
-    lines.push(row("goes on", "a rollout in progress finishes, and rollbacks still work"));
-    lines.push(Line::new());
-    lines
+    rows.push(row("goes on", "a rollout in progress finishes, and rollbacks still work"));
+    target.plan("Hold", rows)
 }

@@ -1,15 +1,18 @@
-//! The lines of a plan about the Jobs that an update runs, or does not run.
+//! The rows of a plan about the Jobs that an update runs, or does not run.
 
 use belay_api::annotations::AnnotationKey;
 use belay_engine::{history::tag, stored::migration::has_succeeded};
 
-use super::{plan::row, target::Target};
-use crate::{facts::helm::review::skipped_hook_of, print::text::Line};
+use super::target::Target;
+use crate::{
+    facts::helm::review::skipped_hook_of,
+    print::plan::{Row, row},
+};
 
 impl Target {
     /// Names the migration that precedes `version`, and a hook of Helm that Belay skips.
-    pub(super) fn rows_about_jobs(&self, version: &str) -> Vec<Line> {
-        let mut lines = Vec::new();
+    pub(super) fn rows_about_jobs(&self, version: &str) -> Vec<Row> {
+        let mut rows = Vec::new();
 
         let mut releases = self.snapshot.members.iter().flat_map(|member| member.releases.values());
         if let Some(template) = migration_template(self)
@@ -18,13 +21,13 @@ impl Target {
         {
             let text =
                 format!("the Job of the CronJob {template} runs first; no rollback undoes it");
-            lines.push(row("migration", text));
+            rows.push(row("migration", text));
         }
 
         if let Some(hook) = skipped_hook_of(&self.snapshot, &self.prefix) {
-            lines.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
+            rows.push(row("warning", format!("{}. {}", hook.problem, hook.fix)));
         }
-        lines
+        rows
     }
 }
 

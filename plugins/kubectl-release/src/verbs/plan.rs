@@ -3,11 +3,8 @@
 use crate::{
     Error, Session,
     cli::change::{ChangeArgs, DryRun},
-    print::{Line, Style},
+    print::{Line, plan::Plan},
 };
-
-const INDENT: &str = "  ";
-const LABEL_WIDTH: usize = 14;
 
 /// Whether the user must confirm a plan.
 #[derive(Clone, Copy)]
@@ -26,20 +23,9 @@ impl Prompt {
     }
 }
 
-/// Formats the label at the start of a plan's line.
-pub(super) fn label(text: &str) -> Line {
-    Line::new().dim(format!("{INDENT}{text:<LABEL_WIDTH$}"))
-}
-
-/// Formats a labelled line of a plan.
-pub(super) fn row(name: &str, text: impl Into<String>) -> Line {
-    label(name).plain(text).with_hanging_indent(INDENT.len() + LABEL_WIDTH)
-}
-
-/// Prints the plan, and returns whether the verb may go on. A dry run never asks. With
-/// machine-readable output, the plan goes to standard error, and only before a prompt.
+/// Shows the plan, and returns whether the verb may go on.
 pub(super) fn confirm_plan(
-    plan: impl IntoIterator<Item = Line>,
+    plan: &Plan,
     prompt: Prompt,
     change: &ChangeArgs,
     session: &mut Session<'_>,
@@ -47,16 +33,26 @@ pub(super) fn confirm_plan(
     // On the dashboard, the verb runs twice. The first run only hands over its plan. The second one
     // goes on if its plan is the one that the user has agreed to.
     if let Some(review) = &mut session.review {
-        let lines = plan.into_iter().map(|line| line.plain_text(Style::default()));
-        review.plan = Some(lines.collect());
+        review.plan = Some(plan.clone());
         return Ok(review.is_agreed());
     }
 
+    confirm_on_terminal(plan.lines(), prompt, change, session)
+}
+
+/// Prints the lines of one or more plans, and returns whether the verb may go on. A dry run never
+/// asks. With machine-readable output, the lines go to standard error, and only before a prompt.
+pub(super) fn confirm_on_terminal(
+    lines: Vec<Line>,
+    prompt: Prompt,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<bool, Error> {
     let prompt = if change.dry_run == DryRun::None { prompt } else { Prompt::Skip };
     if change.output.machine_format().is_none() {
-        session.out.print_lines(plan)?;
+        session.out.print_lines(lines)?;
     } else if matches!(prompt, Prompt::Ask { .. }) {
-        session.out.print_notes(plan)?;
+        session.out.print_notes(lines)?;
     }
 
     let Prompt::Ask { refusal } = prompt else { return Ok(true) };
@@ -70,7 +66,7 @@ pub(super) fn confirm_plan(
 /// Works like [`confirm_plan`], for a verb that never asks. On the command line, only a dry run
 /// shows its plan.
 pub(super) fn preview_plan(
-    plan: Vec<Line>,
+    plan: &Plan,
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<bool, Error> {

@@ -12,12 +12,7 @@ use belay_engine::{
 use clap::Args;
 use jiff::Timestamp;
 
-use super::{
-    change::print_result,
-    identity,
-    plan::{preview_plan, row},
-    target::Target,
-};
+use super::{change::print_result, identity, plan::preview_plan, target::Target};
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
@@ -26,7 +21,7 @@ use crate::{
         plan::{Destination, running_release, running_version},
         snapshot::Snapshot,
     },
-    print::Line,
+    print::plan::{Plan, row},
     read::SnapshotParts,
 };
 
@@ -54,7 +49,7 @@ pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<
     let version = &target.resolve_candidate(&args.tag)?.tag;
     require_lasting_rejection(&target, version)?;
     let releases = releases_to_annotate(&target, version, session.out.now())?;
-    if !preview_plan(plan_lines(&target, version), &args.change, session)? {
+    if !preview_plan(&build_plan(&target, version), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -135,16 +130,13 @@ fn releases_to_annotate<'t>(
     Ok(releases)
 }
 
-fn plan_lines(target: &Target, version: &str) -> Vec<Line> {
-    let mut lines = vec![
-        target.heading("Reject"),
-        Line::new(),
+fn build_plan(target: &Target, version: &str) -> Plan {
+    let mut rows = vec![
         row("blocks", format!("{version}, until somebody allows it again")),
         row("runs", running_version(&target.snapshot)),
     ];
     if let Some(others) = target.describe_other_members() {
-        lines.push(row("also", format!("blocks it for {others}")));
+        rows.push(row("also", format!("blocks it for {others}")));
     }
-    lines.push(Line::new());
-    lines
+    target.plan("Reject", rows)
 }

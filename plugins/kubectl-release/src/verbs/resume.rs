@@ -21,7 +21,7 @@ use super::{
     adopt::{Adoption, find_adoption},
     change::{OPERATOR_TIMEOUT, handle_target_result, list_selected_targets, print_result},
     freeze::{self, FreezeAction},
-    plan::{Prompt, confirm_plan, row},
+    plan::{Prompt, confirm_plan},
     target::{Target, candidates},
 };
 use crate::{
@@ -29,7 +29,7 @@ use crate::{
     cli::change::{ChangeArgs, DryRun},
     error::ErrorClass,
     facts::{plan::Resumption, summary::TargetSummary},
-    print::Line,
+    print::plan::{Plan, row},
     read::{SnapshotParts, api::api_resource},
 };
 
@@ -112,10 +112,10 @@ async fn resume_target(
 
     let blocking = read_blocking_members(&target, allow, session).await?;
     let resumption = Resumption { ends_hold: !args.keep_hold, allow };
-    let plan = plan_lines(&target, adoption.as_ref(), resumption, &blocking, session.out.now());
+    let plan = build_plan(&target, adoption.as_ref(), resumption, &blocking, session.out.now());
     // Only taking the image over from a person needs a confirmation.
     let prompt = Prompt::unless(adoption.is_none() || args.yes, REFUSAL);
-    if !confirm_plan(plan, prompt, &args.change, session)? {
+    if !confirm_plan(&plan, prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -219,39 +219,38 @@ fn report_unchanged(
 }
 
 /// Describes what `resume` will do.
-fn plan_lines(
+fn build_plan(
     target: &Target,
     adoption: Option<&Adoption>,
     resumption: Resumption<'_>,
     blocking: &[Target],
     now: Timestamp,
-) -> Vec<Line> {
+) -> Plan {
     let Resumption { ends_hold, allow } = resumption;
-    let heading = if ends_hold { "Resume" } else { "Allow a version of" };
-    let mut lines = vec![target.heading(heading), Line::new()];
+    let action = if ends_hold { "Resume" } else { "Allow a version of" };
+    let mut rows = Vec::new();
     if !ends_hold {
-        lines.extend(target.describe_hold().map(|hold| row("keeps", hold)));
+        rows.extend(target.describe_hold().map(|hold| row("keeps", hold)));
     } else if target.annotation(AnnotationKey::Hold).is_some() {
-        lines.push(row("hold", "the hold ends"));
+        rows.push(row("hold", "the hold ends"));
         let record = target.live.hold_record(&target.prefix);
-        lines.extend(record.map(|record| row("was held", record.to_string())));
+        rows.extend(record.map(|record| row("was held", record.to_string())));
     }
     if let Some(Adoption { image, owners, container, .. }) = adoption {
-        lines.push(row("takes over", format!("{image} from {owners} (container {container})")));
+        rows.push(row("takes over", format!("{image} from {owners} (container {container})")));
     }
     if let Some(tag) = allow {
         let rejection =
             rejected_in_group_by(target, tag).map(|by| format!(", although {by} rejected it"));
-        lines.push(row("allows", format!("{tag} once more{}", rejection.unwrap_or_default())));
+        rows.push(row("allows", format!("{tag} once more{}", rejection.unwrap_or_default())));
         if !blocking.is_empty() {
             let names: Vec<_> =
                 blocking.iter().map(|member| member.snapshot.name.as_str()).collect();
-            lines.push(row("group", format!("that also holds for {}", names.join(", "))));
+            rows.push(row("group", format!("that also holds for {}", names.join(", "))));
         }
     }
-    lines.push(row("next", describe_next_update(target, resumption, now)));
-    lines.push(Line::new());
-    lines
+    rows.push(row("next", describe_next_update(target, resumption, now)));
+    target.plan(action, rows)
 }
 
 /// Returns who has rejected `tag`. It asks the whole group, because a member that joined later has

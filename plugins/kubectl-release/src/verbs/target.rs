@@ -20,7 +20,7 @@ use crate::{
         obstacle::why_read_only,
         snapshot::{Fact, Snapshot},
     },
-    print::{Line, Paint},
+    print::plan::{Plan, Row},
     read::SnapshotParts,
 };
 
@@ -140,8 +140,8 @@ impl Target {
         self.command(Suggestion::for_version(step, tag))
     }
 
-    pub(super) fn heading(&self, action: &str) -> Line {
-        self.to_ref().heading(action)
+    pub(super) fn plan(&self, action: &str, rows: Vec<Row>) -> Plan {
+        self.to_ref().plan(action, rows)
     }
 
     /// Names the other members of its group, if there are any.
@@ -227,11 +227,11 @@ impl TargetRef<'_> {
         explanation.commands_for(&self.snapshot.placeholders())
     }
 
-    /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.
-    pub(super) fn heading(self, action: &str) -> Line {
+    /// Puts the rows under a heading that starts with `action`, such as `Roll back`.
+    pub(super) fn plan(self, action: &str, rows: Vec<Row>) -> Plan {
         let cluster = self.cluster.describe();
         let name = self.snapshot.qualified_name();
-        Line::styled(Paint::Bold, format!("{action} {name} in {cluster}"))
+        Plan { heading: format!("{action} {name} in {cluster}"), rows }
     }
 }
 

@@ -7,6 +7,7 @@ use belay_suite::operator::{
     support::{following_to, gated, kubectl, wired},
 };
 use belay_testkit::{logs::STARTING, server::Server};
+use kubectl_release::print::{Style, plan::Plan};
 use reqwest::{
     StatusCode,
     header::{CONTENT_SECURITY_POLICY, HOST, ORIGIN, REFERRER_POLICY},
@@ -55,7 +56,8 @@ async fn every_address_is_guarded_and_read_only_refuses_actions() -> Result<()> 
     for link in [&hold, "?target=web", "target"] {
         has(&served.html(link).await?, &[r#"href="./">All targets"#])?;
     }
-    assert_eq!(served.confirm(&hold, &[]).await?.status(), StatusCode::FORBIDDEN);
+    let plan = Plan { heading: "Hold".to_owned(), rows: Vec::new() };
+    assert_eq!(served.confirm(&hold, &plan).await?.status(), StatusCode::FORBIDDEN);
     operator.stop().await
 }
 
@@ -90,7 +92,9 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     ] {
         let words: Vec<_> = command.split(' ').chain(["--dry-run", PATIENT]).collect();
         bed.wait(&format!("the page to show the plan of `{command}`"), || async {
-            let plan = served.plan(&action(&bed, query)).await?.join("\n");
+            let plan = served.plan(&action(&bed, query)).await?.lines();
+            let plan: Vec<_> = plan.iter().map(|line| line.plain_text(Style::default())).collect();
+            let plan = plan.join("\n");
             let output = Command::from(plugin(&bed, &kubeconfig, &words)?).output().await?;
             let printed = String::from_utf8(output.stdout)?;
             ensure!(plan.lines().count() > 2 && printed.starts_with(&plan), "{plan}\n{printed}");
@@ -102,8 +106,8 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
 
     // The plan of a rollback has sentences of its own.
-    let plan = served.plan(&action(&bed, "rollback")).await?.join("\n");
-    has(&plan, &["Belay replaces 1.1.0 with 1.0.0"])?;
+    let page = served.html(&action(&bed, "rollback")).await?;
+    has(&page, &["<dt>version</dt> <dd>Belay replaces 1.1.0 with 1.0.0"])?;
 
     // The operator may still change a plan in answer to the action before.
     let apply = async |query| {

@@ -10,6 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::{operator::Bed, programs::beside_test};
 use belay_testkit::{process::Process, wait};
+use kubectl_release::print::plan::Plan;
 use reqwest::{
     Client, Response, Url,
     header::{CONTENT_TYPE, ORIGIN},
@@ -68,8 +69,8 @@ impl Served {
         Ok(self.get(link).await?.text().await?)
     }
 
-    /// Returns the lines of an action's plan, as its form has them.
-    pub(crate) async fn plan(&self, link: &str) -> Result<Vec<String>> {
+    /// Returns an action's plan, as its form has it.
+    pub(crate) async fn plan(&self, link: &str) -> Result<Plan> {
         let html = self.html(link).await?;
         let (_, rest) = html.split_once(r#"name="plan" value=""#).with_context(|| html.clone())?;
         let (value, _) = rest.split_once('"').context("the value does not end")?;
@@ -82,7 +83,7 @@ impl Served {
     }
 
     /// Sends a new form of an action, as the page does.
-    pub(crate) async fn confirm(&self, link: &str, plan: &[String]) -> Result<Response> {
+    pub(crate) async fn confirm(&self, link: &str, plan: &Plan) -> Result<Response> {
         self.confirm_with(link, plan, &[]).await
     }
 
@@ -90,7 +91,7 @@ impl Served {
     pub(crate) async fn confirm_with(
         &self,
         link: &str,
-        plan: &[String],
+        plan: &Plan,
         fields: &[(&str, &str)],
     ) -> Result<Response> {
         static NEXT_FORM: AtomicU64 = AtomicU64::new(0);

@@ -23,14 +23,14 @@ use super::{
     approval::gated_candidate,
     change::print_result,
     identity,
-    plan::{Prompt, confirm_plan, row},
+    plan::{Prompt, confirm_plan},
     target::{Target, candidates, is_no_update},
 };
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
     facts::{digest::ImageDigest, plan::running_version, snapshot::Snapshot},
-    print::Line,
+    print::plan::{Plan, detail_row, row},
     read::SnapshotParts,
 };
 
@@ -96,7 +96,7 @@ pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result
 
     let starts = describe_start(&target, members, version, args.now, session.out.now());
     let prompt = Prompt::unless(args.yes, REFUSAL);
-    if !confirm_plan(plan_lines(&target, &updates, starts), prompt, &args.change, session)? {
+    if !confirm_plan(&build_plan(&target, &updates, starts), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -276,28 +276,28 @@ fn find_release_to_approve<'s>(
 }
 
 /// Describes what `approve` will do. `starts` says when the update will start.
-fn plan_lines(target: &Target, updates: &[PendingUpdate<'_>], starts: String) -> Vec<Line> {
-    let mut lines = vec![target.heading("Approve"), Line::new()];
+fn build_plan(target: &Target, updates: &[PendingUpdate<'_>], starts: String) -> Plan {
+    let mut rows = Vec::new();
     for PendingUpdate { member, release } in updates {
         let label = label(release).map(|label| format!(" ({label})")).unwrap_or_default();
         let change =
             format!("{} from {} to {}{label}", member.name, running_version(member), tag(release));
-        lines.push(row("updates", change));
+        rows.push(row("updates", change));
         for image in pinned_images(release, &target.prefix) {
-            lines.push(row("  image", describe_approved(&image, release)));
+            rows.push(detail_row("image", describe_approved(&image, release)));
         }
     }
 
     let notes_url =
         updates.iter().find_map(|update| revision(update.release)?.metadata.as_ref()?.url.as_ref());
-    lines.extend(notes_url.map(|url| row("notes", url)));
+    rows.extend(notes_url.map(|url| row("notes", url)));
 
     if let Some(first) = updates.first() {
-        lines.extend(target.rows_about_jobs(tag(first.release)));
+        rows.extend(target.rows_about_jobs(tag(first.release)));
     }
 
-    lines.extend([row("starts", starts), Line::new()]);
-    lines
+    rows.push(row("starts", starts));
+    target.plan("Approve", rows)
 }
 
 /// An approval names each image with its digest, even if the workload will get only the tag.

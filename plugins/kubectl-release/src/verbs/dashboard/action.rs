@@ -22,7 +22,10 @@ use crate::{
     cli::{self, Cli},
     facts::snapshot::NamespacedName,
     out::Terminal,
-    print::Icon,
+    print::{
+        Icon, clean,
+        plan::{Plan, Row},
+    },
     session::Review,
     verbs::{approve, change::is_answer_lost, deploy, hold, reject, resume, rollback},
 };
@@ -135,7 +138,7 @@ impl askama::filters::HtmlSafe for Button {}
 pub(super) struct Confirmation {
     /// Tells this form from every other, so that it is carried out only once.
     pub(super) form: u64,
-    /// The lines of the plan that the page showed, as JSON.
+    /// The plan that the page showed, as JSON.
     plan: String,
     #[serde(default)]
     reason: String,
@@ -152,7 +155,7 @@ pub(super) struct ActionPage {
     /// What the person has entered.
     form: Confirmation,
     /// Set while the verb waits for a confirmation.
-    plan: Option<ShownPlan>,
+    plan: Option<Plan>,
     /// Whether the person had confirmed another plan.
     has_changed: bool,
     outcome: Outcome,
@@ -197,28 +200,12 @@ impl Outcome {
     }
 }
 
-struct ShownPlan {
-    heading: String,
-    rows: Vec<PlanRow>,
-    json: String,
+fn row_text(row: &Row) -> String {
+    sentence(&clean::line(&row.text))
 }
 
-struct PlanRow {
-    label: String,
-    text: String,
-}
-
-impl ShownPlan {
-    /// Splits the lines at the gap that the terminal shows between label and text.
-    fn new(lines: &[String]) -> Self {
-        let mut texts = lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty());
-        let heading = texts.next().unwrap_or_default().to_owned();
-        let rows = texts.map(|line| {
-            let (label, text) = line.split_once("  ").unwrap_or(("", line));
-            PlanRow { label: label.to_owned(), text: sentence(text.trim_start()) }
-        });
-        Self { heading, rows: rows.collect(), json: serde_json::json!(lines).to_string() }
-    }
+fn to_json(plan: &Plan) -> String {
+    serde_json::json!(plan).to_string()
 }
 
 impl Action {
@@ -317,7 +304,7 @@ impl Action {
 
         // Once the plan is agreed, the verb has run, so the page must not offer the form again.
         let is_agreed = review.is_agreed();
-        let plan = if is_agreed { None } else { review.plan.as_deref().map(ShownPlan::new) };
+        let plan = if is_agreed { None } else { review.plan };
         // A rollback that somebody else has made in the meantime has no plan, but still holds.
         let has_only_held = self.verb == ActionVerb::Rollback && form.hold;
         let outcome = match &result {

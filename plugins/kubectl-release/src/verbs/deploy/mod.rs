@@ -3,7 +3,7 @@
 pub mod args;
 mod by_helm;
 mod follow;
-mod lines;
+mod plan;
 mod readings;
 mod refusal;
 mod request;
@@ -29,7 +29,7 @@ use crate::{
         plan::{Awaited, Members, Turn, Wish},
         snapshot::Snapshot,
     },
-    print::Line,
+    print::plan::Plan,
 };
 
 const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";
@@ -38,7 +38,7 @@ const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";
 struct Attempts {
     /// When `--wait` ends.
     deadline: Option<Instant>,
-    agreed_plan: Vec<Line>,
+    agreed_plan: Option<Plan>,
     /// Whether it has waited in vain for the answer to another request.
     has_given_up_on_answer: bool,
 }
@@ -50,7 +50,7 @@ pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
 
     let mut attempts = Attempts {
         deadline: args.wait.map(|wait| Instant::now() + wait),
-        agreed_plan: Vec::new(),
+        agreed_plan: None,
         has_given_up_on_answer: false,
     };
 
@@ -113,16 +113,16 @@ async fn attempt(
     for forecast in &forecasts {
         forecast.choice.check_force(args.force).map_err(refused)?;
     }
-    let mut plan = lines::plan(target, members, &forecasts, args);
+    let mut plan = plan::build_plan(target, members, &forecasts, args);
     // On the command line, the registry's answer follows at once, and CI names only new versions.
     if session.review.is_some() {
-        plan.extend(lines::warning_of_unseen_version(target, choice));
+        plan.rows.extend(plan::warning_of_unseen_version(target, choice));
     }
-    if plan != attempts.agreed_plan {
-        if !confirm_plan(plan.clone(), Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+    if attempts.agreed_plan.as_ref() != Some(&plan) {
+        if !confirm_plan(&plan, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
             return Ok(Some(Exit::Done));
         }
-        attempts.agreed_plan = plan;
+        attempts.agreed_plan = Some(plan);
     }
 
     let request = request::prepare(target, args, session).await?;

@@ -15,7 +15,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use self::patch::{annotation_keys, build_patch};
 use super::{
     change::{print_error, print_result},
-    plan::{Prompt, confirm_plan, row},
+    plan::{Prompt, confirm_on_terminal},
     target::Target,
 };
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
         helm::{Forecast, HelmRelease},
         plan::followed_containers,
     },
-    print::Line,
+    print::plan::{Plan, Row, row},
     read::SnapshotParts,
 };
 
@@ -61,9 +61,9 @@ pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<E
     }
 
     let notes = notes_on_members_that_stay(&targets, &args.names);
-    let warnings = notes.iter().map(|(label, text)| row(label, text));
-    let plans = targets.iter().flat_map(plan_lines).chain(warnings);
-    if !confirm_plan(plans, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+    let mut lines: Vec<_> = targets.iter().flat_map(|target| build_plan(target).lines()).collect();
+    lines.extend(notes.iter().map(|(label, text)| row(label, text).line()));
+    if !confirm_on_terminal(lines, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -145,17 +145,17 @@ fn notes_on_members_that_stay(targets: &[Target], names: &[String]) -> Vec<(&'st
 }
 
 /// Describes what `leave` will do.
-fn plan_lines(target: &Target) -> Vec<Line> {
+fn build_plan(target: &Target) -> Plan {
     let keys = annotation_keys(&target.live, &target.prefix);
-    let mut lines = vec![target.heading("Leave"), Line::new()];
+    let mut rows = Vec::new();
     let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
     for container in &containers {
         let text = format!("{}  stays {}", container.name, container.image);
-        lines.push(row("container", text));
+        rows.push(row("container", text));
     }
-    lines.push(row("pods", "no rollout: the pod template is not touched"));
-    lines.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
-    lines.push(row("", format!("the entry of {} in managedFields", target.live.operator_manager)));
+    rows.push(row("pods", "no rollout: the pod template is not touched"));
+    rows.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
+    rows.push(row("", format!("the entry of {} in managedFields", target.live.operator_manager)));
 
     let ownership = Ownership::decode(target.workload.managed_fields());
     let repo = target.prefix.key(AnnotationKey::Repo);
@@ -165,33 +165,32 @@ fn plan_lines(target: &Target) -> Vec<Line> {
             "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
              back"
         );
-        lines.push(row("warning", text));
+        rows.push(row("warning", text));
     }
     if !target.snapshot.rollbacks.values().all(has_ended) {
-        lines.push(row("warning", "a Rollback is under way and will not be finished"));
+        rows.push(row("warning", "a Rollback is under way and will not be finished"));
     }
-    lines.extend(rows_about_pause(target).into_iter().flatten());
+    rows.extend(rows_about_pause(target).into_iter().flatten());
 
     // Several containers often have the same forecast, which is then printed once.
     let forecasts = forecast_upgrades(target);
     let mut helm_lines: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
     helm_lines.dedup();
     for line in helm_lines {
-        lines.push(row("helm, then", line));
+        rows.push(row("helm, then", line));
     }
     if let Some(forecast) = forecasts.iter().find(|forecast| !forecast.is_kept_by_plain_helm()) {
         let text = format!(
             "set the chart's image to {} first, so that Helm keeps it",
             forecast.live_image
         );
-        lines.push(row("hint", text));
+        rows.push(row("hint", text));
     }
-    lines.push(Line::new());
-    lines
+    target.plan("Leave", rows)
 }
 
 /// Where the operator may not write, it cannot end its pause, and no status shows that afterwards.
-fn rows_about_pause(target: &Target) -> Option<[Line; 2]> {
+fn rows_about_pause(target: &Target) -> Option<[Row; 2]> {
     target.why_read_only()?;
     let pause = target.snapshot.status()?.pause.as_ref()?;
     let command = command_to_end_pause(pause, &target.snapshot.namespace, &target.prefix)?;

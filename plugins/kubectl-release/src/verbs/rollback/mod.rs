@@ -3,18 +3,18 @@
 pub mod args;
 mod create;
 mod follow;
-mod lines;
+mod plan;
 
 use belay_api::{NamedValue as _, NextStep, rollback::Driver, shell::quote};
 use serde_json::Value;
 
-use self::{args::RollbackArgs, create::StartedRollback};
+use self::{args::RollbackArgs, create::StartedRollback, plan::build_plan};
 use super::{
     change::{
         admit_lost_answer, dry_run_suffix, handle_target_result, is_answer_lost, print_outcome,
         print_result, warn_of_outages,
     },
-    plan::{Prompt, confirm_plan, row},
+    plan::{Prompt, confirm_plan},
     target::{Target, TargetRef},
     unchanged,
 };
@@ -29,7 +29,7 @@ use crate::{
             members_on_same_version, plan_rollback,
         },
     },
-    print::object,
+    print::{object, plan::row},
     read::SnapshotParts,
 };
 
@@ -177,8 +177,7 @@ async fn carry_out(
     let prompt = Prompt::unless(args.yes, REFUSAL);
     // On the dashboard, the person chooses a hold only after agreeing to the plan.
     let will_hold = args.hold && session.review.is_none();
-    let lines = lines::plan(target, plan, will_hold);
-    if !confirm_plan(lines, prompt, &args.change, session)? {
+    if !confirm_plan(&build_plan(target, plan, will_hold), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -282,13 +281,13 @@ async fn roll_back_pipeline(
     };
 
     warn_of_outages(&target.cluster.find_outage_by_pods().await, session)?;
-    let lines = [
-        target.heading("Roll back"),
+    let rows = vec![
         row("revision", format!("{}  →  {}", plan.from_tag, plan.to_tag)),
         row("driver", format!("{driver} {}", args.option.iter().cloned().collect::<Value>())),
         row("afterwards", "the pipeline's next run deploys as usual"),
     ];
-    if !confirm_plan(lines, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+    let prompt = Prompt::unless(args.yes, REFUSAL);
+    if !confirm_plan(&target.plan("Roll back", rows), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 

@@ -8,47 +8,44 @@ use crate::{
         helm::{Forecast, HelmRelease, chart::used_belay},
         plan::{RollbackPreview, followed_containers},
     },
-    print::Line,
-    verbs::{plan::row, target::Target},
+    print::plan::{Plan, row},
+    verbs::target::Target,
 };
 
 /// Without `will_hold`, the sentences also stay true if the person chooses a hold after all.
-pub(super) fn plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> Vec<Line> {
+pub(super) fn build_plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> Plan {
     let RollbackPreview { from_tag, destination, .. } = plan;
-    let mut lines = vec![
-        target.heading("Roll back"),
-        Line::new(),
+    let mut rows = vec![
         row("version", format!("Belay replaces {from_tag} with {destination}.")),
         row("settings", "Only the image changes. Chart values and configuration stay as they are."),
     ];
     let status = target.snapshot.status();
     if let Some(change) = status.and_then(|status| template_change(&status.conditions)) {
-        lines.extend([row("changed", change), row("instead", UNDO_CHANGE.template())]);
+        rows.extend([row("changed", change), row("instead", UNDO_CHANGE.template())]);
     }
 
     if let Some(others) = target.describe_other_members() {
-        lines
-            .push(row("group", format!("Belay also rolls back {others}, if they run {from_tag}.")));
+        rows.push(row("group", format!("Belay also rolls back {others}, if they run {from_tag}.")));
     }
     if target.annotation(AnnotationKey::Before).is_some() {
-        lines.push(row("database", "Belay does not undo the migration."));
+        rows.push(row("database", "Belay does not undo the migration."));
     }
     if let Some(other) = &plan.waits_for {
-        lines.push(row("start", format!("This waits for the rollback that {other} has begun.")));
+        rows.push(row("start", format!("This waits for the rollback that {other} has begun.")));
     }
 
     if needs_post_renderer(target, plan) {
         let warning = "Without --post-renderer belay, the next `helm upgrade` fails or changes the \
                        version.";
-        lines.push(row("helm", warning));
+        rows.push(row("helm", warning));
     }
 
-    lines.extend(plan.block.as_ref().map(|block| row("block", block)));
+    rows.extend(plan.block.as_ref().map(|block| row("block", block)));
     if will_hold && let Some(hold) = target.describe_hold() {
-        lines.push(row("hold", format!("This replaces {hold}")));
+        rows.push(row("hold", format!("This replaces {hold}")));
     }
-    lines.extend([row("afterwards", describe_afterwards(target, will_hold)), Line::new()]);
-    lines
+    rows.push(row("afterwards", describe_afterwards(target, will_hold)));
+    target.plan("Roll back", rows)
 }
 
 fn describe_afterwards(target: &Target, will_hold: bool) -> &'static str {

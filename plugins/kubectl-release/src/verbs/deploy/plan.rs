@@ -11,41 +11,40 @@ use belay_engine::{
 use super::args::DeployArgs;
 use crate::{
     facts::plan::{Members, running_version},
-    print::text::Line,
-    verbs::{
-        plan::row,
-        target::{Target, candidates},
-    },
+    print::plan::{Plan, Row, detail_row, row},
+    verbs::target::{Target, candidates},
 };
 
 /// `forecasts` has one entry for each member, and the target's own comes first.
-pub(super) fn plan(
+pub(super) fn build_plan(
     target: &Target,
     members: Members<'_>,
     forecasts: &[DeployForecast],
     args: &DeployArgs,
-) -> Vec<Line> {
-    let mut lines = vec![target.heading("Deploy"), Line::new()];
-    let Some(DeployForecast { choice, .. }) = forecasts.first() else { return lines };
+) -> Plan {
+    let mut rows = Vec::new();
+    let Some(DeployForecast { choice, .. }) = forecasts.first() else {
+        return target.plan("Deploy", rows);
+    };
     let version = &choice.candidate.tag;
 
     for (member, forecast) in members.all.iter().zip(forecasts) {
         if !forecast.choice.images.is_empty() {
-            lines.push(row(
+            rows.push(row(
                 "updates",
                 format!("{} from {} to {version}", member.name, running_version(member)),
             ));
-            lines.extend(forecast.choice.images.iter().map(|image| row("  image", image)));
+            rows.extend(forecast.choice.images.iter().map(|image| detail_row("image", image)));
         }
     }
 
     let choices = || forecasts.iter().map(|forecast| &forecast.choice);
-    lines.extend(choice.counted.as_ref().map(|counted| row("counts as", counted)));
-    lines.extend(distinct_rows("overrides", choices().flat_map(|choice| &choice.passes_over)));
-    lines.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
-    lines.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
-    lines.extend(target.describe_hold().filter(|_| args.hold).map(|hold| row("replaces", hold)));
-    lines.extend(target.rows_about_jobs(version));
+    rows.extend(choice.counted.as_ref().map(|counted| row("counts as", counted)));
+    rows.extend(distinct_rows("overrides", choices().flat_map(|choice| &choice.passes_over)));
+    rows.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
+    rows.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
+    rows.extend(target.describe_hold().filter(|_| args.hold).map(|hold| row("replaces", hold)));
+    rows.extend(target.rows_about_jobs(version));
 
     let starts = match forecasts.iter().find_map(|forecast| forecast.wait) {
         Some(why) => format!("later, because {why}; the request expires after an hour"),
@@ -61,18 +60,17 @@ pub(super) fn plan(
     } else {
         "it stays in place, because of the setting on-failure"
     };
-    lines.extend([
+    rows.extend([
         row("starts", starts),
         row("if it fails", on_failure),
         row("afterwards", describe_afterwards(choice, args)),
     ]);
-    lines.extend(choice.above_range.as_ref().map(|warning| row("warning", warning)));
-    lines.push(Line::new());
-    lines
+    rows.extend(choice.above_range.as_ref().map(|warning| row("warning", warning)));
+    target.plan("Deploy", rows)
 }
 
 /// Says so if nothing shows that the version exists. Only the operator asks the registry.
-pub(super) fn warning_of_unseen_version(target: &Target, choice: &Choice) -> Option<Line> {
+pub(super) fn warning_of_unseen_version(target: &Target, choice: &Choice) -> Option<Row> {
     let version = &choice.candidate.tag;
     let is_seen = candidates(&target.snapshot).any(|candidate| *version == candidate.tag)
         || target.snapshot.releases.values().any(|release| *version == tag(release));
@@ -81,7 +79,7 @@ pub(super) fn warning_of_unseen_version(target: &Target, choice: &Choice) -> Opt
     (!is_seen).then(|| row("warning", warning))
 }
 
-fn distinct_rows<'t>(label: &str, texts: impl Iterator<Item = &'t String>) -> Vec<Line> {
+fn distinct_rows<'t>(label: &str, texts: impl Iterator<Item = &'t String>) -> Vec<Row> {
     let mut seen = BTreeSet::new();
     texts.filter(|text| seen.insert(*text)).map(|text| row(label, text)).collect()
 }
