@@ -2,13 +2,14 @@
 
 use std::{ffi::OsString, path::Path, process::ExitCode};
 
+use belay_connect::duration;
 use clap::{
     CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ErrorKind},
 };
 
 use crate::{
-    cli::{Cli, Verb, command_with_help, duration},
+    cli::{Cli, Verb, command_with_help},
     error::{Error, Verbosity},
     exit::Exit,
     out::Console,

@@ -9,6 +9,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use belay_connect::file::decode_text;
+
 use super::{InstallError, helm::Helm};
 
 const NAME: &str = "belay";
@@ -62,10 +64,9 @@ fn find_installed(helm: &Helm) -> Result<Option<PathBuf>, InstallError> {
         for entry in if_present(plugins, entries)?.unwrap_or_default() {
             let file = entry.path().join(MANIFEST);
             let Some(bytes) = if_present(&file, fs::read(&file))? else { continue };
-            let text = String::from_utf8_lossy(&bytes);
-            // Another plugin's manifest may start with a byte order mark.
-            let plugin =
-                serde_yaml::from_str::<serde_yaml::Value>(text.trim_start_matches('\u{feff}'));
+            // Helm cannot load a plugin whose manifest is not text.
+            let Ok(text) = decode_text(&bytes) else { continue };
+            let plugin = serde_yaml::from_str::<serde_yaml::Value>(&text);
             if text.starts_with(MANIFEST_HEADER) {
                 own_folder = Some(entry.path());
             } else if plugin.is_ok_and(|plugin| plugin["name"] == NAME) {

@@ -3,6 +3,7 @@
 use std::{env, ffi::OsString, path::PathBuf, time::Duration};
 
 use belay_api::AnnotationPrefix;
+use belay_connect::duration::{self, InvalidDuration};
 use belay_render_rules::{
     accept::AcceptImage,
     owners::{self, KeepField},
@@ -18,7 +19,20 @@ use crate::{
     locate::LocationOptions,
 };
 
-const USAGE: &str = "belay [OPTIONS]\n       belay install-plugin    (once, for Helm 4)";
+const USAGE: &str = "helm upgrade RELEASE CHART --post-renderer belay [--post-renderer-args=OPTION]
+       belay install-plugin    (once, for Helm 4)
+       belay --kube-context NAME -n NAME [OPTIONS] < FILE | kubectl apply -n NAME -f -";
+
+/// clap's usual order, except that the usage comes first.
+const HELP: &str = "{usage-heading} {usage}\n\n{about-with-newline}\n{all-args}{after-help}";
+
+/// The end of `--help`.
+const WRITES: &str = "During an install or upgrade, belay also patches the workloads that Belay \
+    follows, using Helm's credentials. It records the running images in the annotation \
+    belay.dev/helm-upgrade, so that the operator can put them back if the upgrade is rolled back. \
+    It also edits managedFields to hand a field over to Helm, such as a setting that the chart now \
+    sets or an image that you accept. Neither change restarts a pod. A dry run writes nothing, and \
+    the report lists each write.";
 
 // The headings in `--help`.
 const KEEP: &str = "What to keep";
@@ -29,23 +43,15 @@ const RUN: &str = "The run and its report";
 /// Reads manifests from standard input and writes them to standard output, changing only the fields
 /// that it keeps.
 ///
-/// Helm 3 and Helm 4: helm upgrade web ./chart --post-renderer belay
-///
-/// Helm 4 needs a plugin first: run `belay install-plugin` once.
-///
-/// Without Helm: belay --kube-context NAME -n NAME < web.yaml | kubectl apply -n NAME -f -
-///
-/// During an install or upgrade, belay also patches the workloads that Belay follows, using Helm's
-/// credentials. It records the running images in the annotation belay.dev/helm-upgrade, so that the
-/// operator can put them back if the upgrade is rolled back. It also edits managedFields to hand a
-/// field over to Helm, such as a setting that the chart now sets or an image that you accept.
-/// Neither change restarts a pod. A dry run writes nothing, and the report lists each write.
+/// It usually needs no options. To set up an application, see its status or roll it back, use the
+/// plugin `kubectl release`.
 ///
 /// Each option has an environment variable, shown beside it. Exit codes: 0 success; 1 refused or
 /// failed; 2 wrong usage. On failure belay writes a line that is not YAML, so that Helm stops even
 /// if a script loses the exit code.
 #[derive(Debug, Parser)]
 #[command(name = "belay", version, max_term_width = 100, override_usage = USAGE)]
+#[command(help_template = HELP, after_long_help = WRITES)]
 #[command(long_version = belay_connect::build::long_version())]
 pub struct Cli {
     /// What to do with an image that an operator owns
@@ -425,25 +431,15 @@ fn parse_keep_owner(name: &str) -> Result<String, &'static str> {
 /// Why a value of `--timeout` is invalid.
 #[derive(Debug, thiserror::Error)]
 enum TimeoutError {
-    #[error("{0:?} is not a duration")]
-    Milliseconds(String),
-    #[error("{0:?} is not a duration such as 10s or 500ms")]
-    Syntax(String),
+    #[error(transparent)]
+    Invalid(#[from] InvalidDuration),
     #[error("it must be longer than zero")]
     Zero,
 }
 
 /// Parses a duration such as `10s`, `1m30s` or `500ms`.
 fn parse_timeout(text: &str) -> Result<Duration, TimeoutError> {
-    let duration = match text.strip_suffix("ms") {
-        Some(number) => Duration::from_millis(
-            number.parse().map_err(|_| TimeoutError::Milliseconds(text.to_owned()))?,
-        ),
-        None => text
-            .parse::<belay_api::Duration>()
-            .map_err(|_| TimeoutError::Syntax(text.to_owned()))?
-            .into(),
-    };
+    let duration = duration::parse(text)?;
     if duration.is_zero() { Err(TimeoutError::Zero) } else { Ok(duration) }
 }
 

@@ -1,11 +1,12 @@
 //! Reads response bodies up to a size limit.
 
-use std::io::Read as _;
+use std::{error::Error, io::Read as _};
 
 use bytes::{Bytes, BytesMut};
+use futures::TryStreamExt as _;
 use http::{HeaderMap, header};
 use http_body::Body;
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, Limited};
 
 #[derive(Debug)]
 pub enum BodyError<E> {
@@ -18,25 +19,24 @@ pub enum BodyError<E> {
 /// Reads a body of at most `limit` bytes.
 ///
 /// If the declared length exceeds the limit, nothing is read.
-pub async fn read<B>(mut body: B, limit: usize) -> Result<Bytes, BodyError<B::Error>>
+pub async fn read<B>(body: B, limit: usize) -> Result<Bytes, BodyError<B::Error>>
 where
-    B: Body<Data = Bytes> + Unpin,
+    B: Body<Data = Bytes>,
+    B::Error: Error + Send + Sync + 'static,
 {
     let declared_length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     if declared_length > limit {
         return Err(BodyError::TooLarge);
     }
 
-    let mut buffer = BytesMut::with_capacity(declared_length);
-    while let Some(frame) = body.frame().await {
-        // A frame without data holds trailers, which Belay does not read.
-        let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
-        if buffer.len().saturating_add(data.len()) > limit {
-            return Err(BodyError::TooLarge);
-        }
-        buffer.extend_from_slice(&data);
+    // The body's own `collect` keeps every frame, so tiny frames would take many times the limit.
+    match Limited::new(body, limit).into_data_stream().try_collect::<BytesMut>().await {
+        Ok(buffer) => Ok(buffer.freeze()),
+        Err(error) => match error.downcast::<B::Error>() {
+            Ok(error) => Err(BodyError::Broken(*error)),
+            Err(_length_limit) => Err(BodyError::TooLarge),
+        },
     }
-    Ok(buffer.freeze())
 }
 
 pub fn is_gzip(headers: &HeaderMap) -> bool {

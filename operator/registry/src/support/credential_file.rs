@@ -2,22 +2,27 @@
 
 use std::{io, path::Path};
 
+use belay_connect::file::decode_text;
+
 /// Reads the file and strips the byte order mark and the surrounding white space that editors add.
 ///
 /// # Errors
-/// The file cannot be read, or is not UTF-8 ([`io::ErrorKind::InvalidData`]). Errors never quote
+/// The file cannot be read, or is not text ([`io::ErrorKind::InvalidData`]). Errors never quote
 /// its content.
 pub async fn read(path: &Path) -> io::Result<String> {
-    Ok(trimmed(&tokio::fs::read_to_string(path).await?))
+    trimmed_text(&tokio::fs::read(path).await?)
 }
 
 /// Like [`read`], for a caller that is not async. It blocks the thread.
 pub fn read_blocking(path: &Path) -> io::Result<String> {
-    Ok(trimmed(&std::fs::read_to_string(path)?))
+    trimmed_text(&std::fs::read(path)?)
 }
 
-fn trimmed(text: &str) -> String {
-    text.trim_start_matches('\u{feff}').trim().to_owned()
+fn trimmed_text(bytes: &[u8]) -> io::Result<String> {
+    match decode_text(bytes) {
+        Ok(text) => Ok(text.trim().to_owned()),
+        Err(error) => Err(io::Error::new(io::ErrorKind::InvalidData, error)),
+    }
 }
 
 #[cfg(test)]
@@ -32,7 +37,8 @@ mod tests {
     #[case::notepad(b"\xef\xbb\xbfs3cret\r\n", Ok("s3cret"))]
     #[case::two_lines(b" one\r\ntwo \r\n", Ok("one\r\ntwo"))]
     #[case::only_a_mark(b"\xef\xbb\xbf\r\n", Ok(""))]
-    #[case::utf16(b"\xff\xfes\0", Err(io::ErrorKind::InvalidData))]
+    #[case::powershell(b"\xff\xfes\0\r\0\n\0", Ok("s"))]
+    #[case::latin1(b"s3cr\xe9t", Err(io::ErrorKind::InvalidData))]
     #[tokio::test]
     async fn a_byte_order_mark_and_surrounding_space_are_removed(
         #[case] content: &[u8],

@@ -8,6 +8,7 @@ use std::{
     path::Path,
 };
 
+use encoding_rs::{Encoding, UTF_8};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde_json::Value;
 use serde_saphyr::options::DuplicateKeyPolicy;
@@ -65,7 +66,7 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Fi
 
 fn parse_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
     // The comments between the blocks may be in any encoding.
-    let text = decode_text(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
+    let (text, _encoding, _is_malformed) = UTF_8.decode(bytes);
     match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
         // The parser's error can quote the file, which may be a private key.
@@ -116,29 +117,25 @@ fn collect_objects(
     Ok(())
 }
 
-/// Decodes UTF-8 or UTF-16. PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
-fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes).map(Cow::Owned),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes).map(Cow::Owned),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(Cow::Borrowed),
-    };
+/// Decodes UTF-8 or UTF-16, and removes the byte order mark. PowerShell's `>` writes UTF-16, and
+/// Notepad adds a mark to UTF-8.
+///
+/// # Errors
+///
+/// Fails if the text is malformed.
+pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
+    let (text, _encoding, is_malformed) = UTF_8.decode(bytes);
 
-    match text {
-        // UTF-16 without a byte order mark can be valid UTF-8, but is then full of NUL characters.
-        Some(text) if !text.contains('\0') => Ok(text),
-        _ => Err(FileError::Encoding),
+    // UTF-16 without a byte order mark can be valid UTF-8, but is then full of NUL characters.
+    if is_malformed || text.contains('\0') {
+        return Err(FileError::Encoding);
     }
+    Ok(text)
 }
 
-fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, remainder) = bytes.as_chunks();
-    if !remainder.is_empty() {
-        return None;
-    }
-
-    let units = pairs.iter().copied().map(to_unit);
-    char::decode_utf16(units).collect::<Result<_, _>>().ok()
+/// Whether the bytes start with the byte order mark of UTF-16.
+pub fn is_utf16(bytes: &[u8]) -> bool {
+    Encoding::for_bom(bytes).is_some_and(|(encoding, _length)| encoding != UTF_8)
 }
 
 /// Parses YAML or JSON documents, without flattening Lists.
@@ -270,6 +267,8 @@ mod tests {
     #[case::sequence("- a\n", "not an object")]
     #[case::broken("a: 1\n---\nb: *hunter2\n", "line 3")]
     #[case::half_a_character(b"\xff\xfea", "UTF-16")]
+    #[case::lone_surrogate(b"\xff\xfe\x00\xd8a\0", "UTF-16")]
+    #[case::latin1(b"a: hunter2\xe4", "UTF-8")]
     #[case::no_byte_order_mark(b"a\0:\0", "byte order mark")]
     #[case::aliases(
         format!("x: &a [{}]\nz: [{}]", "a, ".repeat(3000), "*a, ".repeat(3000)),

@@ -10,6 +10,7 @@ pub mod build;
 mod client_certificate;
 mod credentials;
 pub mod dialect;
+pub mod duration;
 mod endpoint;
 mod error;
 pub mod file;

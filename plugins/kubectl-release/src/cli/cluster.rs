@@ -7,10 +7,8 @@ use std::{
 };
 
 use belay_api::shell::ClusterFlags;
-use belay_connect::redact::without_user;
+use belay_connect::{duration, redact::without_user};
 use clap::Args;
-
-use super::duration;
 
 /// The help heading of these flags.
 pub const HEADING: &str = "Cluster";

@@ -3,7 +3,6 @@
 
 pub mod change;
 pub mod cluster;
-pub(crate) mod duration;
 pub mod global;
 pub mod output;
 

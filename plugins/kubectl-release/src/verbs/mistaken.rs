@@ -4,11 +4,11 @@
 //! `web` back before it fails on `5m`, and `record 1.1.0 web` would create the target `1.1.0`.
 
 use belay_api::shell::quote;
+use belay_connect::duration;
 use belay_engine::version::{Version, suffix::is_commit};
 
 use crate::{
     Error, Session,
-    cli::duration,
     facts::{
         plan::names_release,
         snapshot::{Fact, Snapshot},

@@ -181,10 +181,10 @@ pub enum ScanError {
     /// Holds the size of the input in bytes.
     #[error("read a manifest of {0} bytes: more than {MAX_INPUT} are refused")]
     TooLarge(usize),
-    /// The input is UTF-16, which kubectl accepts but this scanner does not.
+    /// Some of the input is UTF-16, whose workloads would pass unread.
     #[error(
-        "read the manifests: they are UTF-16; convert them to UTF-8, for example with \
-         `iconv -f UTF-16 -t UTF-8`"
+        "read the manifests: they contain UTF-16, but do not start with its byte order mark; save \
+         all of them as UTF-8"
     )]
     Utf16,
     /// A document goes on after its object, which ends in this line.

@@ -22,6 +22,10 @@ pub(crate) enum RunError {
     Input(io::Error),
     #[error("read the manifests: they are larger than {} MiB", MAX_INPUT >> 20)]
     InputTooLarge,
+    #[error(
+        "read the manifests: they start like UTF-16, but are not valid UTF-16; save them as UTF-8"
+    )]
+    MalformedInput,
     #[error("write the manifests to standard output: {0}")]
     Output(io::Error),
     #[error("{}", error_chain(.0))]
@@ -105,26 +109,35 @@ pub(crate) enum RunError {
     #[error("count the documents before writing them: {after}, where {before} came in")]
     DocumentCount { before: usize, after: usize },
 
-    #[error(
-        "{}. belay has refused this {}, and nothing was changed",
-        refusals.iter().map(Refusal::to_string).collect::<Vec<_>>().join(". Also: "),
-        applier.command()
-    )]
+    // `lines` puts the reasons of these three before their message.
+    #[error("belay has refused this {}, and nothing was changed", applier.command())]
     Refused { refusals: Vec<Refusal>, applier: Applier },
-    #[error(
-        "--rollback-on-failure (--atomic) is refused, and nothing was changed: {}. {advice}",
-        dangers.join("; ")
-    )]
+    #[error("--rollback-on-failure (--atomic) is refused, and nothing was changed. {advice}")]
     RollbackWouldFail { dangers: Vec<String>, advice: String },
     #[error(
-        "--strict refuses this run, and nothing was changed: {}. To go on all the same, run it \
-         once without --strict",
-        .0.join(". Also: ")
+        "--strict refuses this run, and nothing was changed. To go on all the same, run it once \
+         without --strict"
     )]
     Strict(Vec<String>),
     /// One of `belay`'s own writes to the cluster failed.
     #[error("{0}")]
     Write(WriteError),
+}
+
+impl RunError {
+    /// Describes the failure, with one problem on each line.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = match self {
+            Self::Verdicts(failures) => return failures.clone(),
+            Self::Refused { refusals, .. } => refusals.iter().map(Refusal::to_string).collect(),
+            Self::RollbackWouldFail { dangers: reasons, .. } | Self::Strict(reasons) => {
+                reasons.clone()
+            }
+            _ => Vec::new(),
+        };
+        lines.push(self.to_string());
+        lines
+    }
 }
 
 /// One of `belay`'s own writes to the cluster has failed.

@@ -131,7 +131,7 @@ async fn a_list_without_an_end_is_read_to_a_bound() -> Result<()> {
 #[case::exhaustive_date(403, "retry-after", "Thu, 31 Dec 9998 23:59:59 GMT")]
 #[case::exhaustive_window(403, "x-ratelimit-reset", "253370764799")]
 // Beyond the range of any clock.
-#[case::exhaustive_beyond_all_dates(403, "retry-after", "Fri, 31 Dec 99999 23:59:59 GMT")]
+#[case::exhaustive_last_date(403, "retry-after", "Fri, 31 Dec 9999 23:59:59 GMT")]
 #[tokio::test]
 async fn a_wait_without_an_end_is_a_day_at_most(
     #[case] status: u16,

@@ -50,10 +50,10 @@ impl Pipe {
         Ok(Self { release: Release::without_controllers(Mode::ServerSide).await?, flags })
     }
 
-    async fn belay(&self, file: &str, options: &str) -> Result<Ended> {
+    async fn belay(&self, file: impl AsRef<[u8]>, options: &str) -> Result<Ended> {
         let Release { cluster, namespace, .. } = &self.release;
         let belay = Belay::with_kubeconfig(&cluster.admin_kubeconfig(), namespace)?;
-        belay.args(options.split_whitespace()).input(file).run().await
+        belay.args(options.split_whitespace()).input(file.as_ref()).run().await
     }
 
     async fn kubectl(&self, verb: &str, input: impl Into<Vec<u8>>) -> Result<()> {
@@ -282,6 +282,23 @@ async fn json_objects_without_separators_are_refused_and_pass_as_yaml() -> Resul
     pipe.belay(&json, "").await?.refused(&["more text follows the object", "`-o yaml`"]);
 
     pipe.run("apply", &pipe.release.kubectl(&format!("{create} yaml")).await?).await?;
+    assert_eq!(pipe.get("..containers[0].image").await?, "till:7.2.1");
+    Ok(())
+}
+
+/// PowerShell's `>` writes UTF-16 with a byte order mark.
+#[tokio::test]
+async fn utf_16_is_read_if_it_starts_with_its_mark_and_refused_otherwise() -> Result<()> {
+    let pipe = Pipe::new(CLIENT_SIDE).await?;
+    pipe.kubectl("apply", FILE).await?;
+    pipe.release.apply_as_operator("till", &["app=till:7.2.1"]).await?;
+    let windows = format!("\u{feff}{AUTOSCALER}---\n{FILE}").replace('\n', "\r\n");
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+    let after_utf8 = [AUTOSCALER.as_bytes(), &utf16].concat();
+    pipe.belay(after_utf8, "").await?.refused(&["contain UTF-16", "as UTF-8"]);
+
+    pipe.kubectl("apply", pipe.belay(utf16, "").await?.passed()).await?;
     assert_eq!(pipe.get("..containers[0].image").await?, "till:7.2.1");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A values file: its encoding, its text, and the values that Helm reads from it.
+//! A values file: its text, and the values that Helm reads from it.
 
 use belay_connect::file::{self, FileError};
 use belay_editor::values::{SetError, set};
@@ -10,19 +10,9 @@ use super::{key::Key, slot::Setting};
 pub struct ValuesFile {
     /// The file's name, as the user gave it.
     pub name: String,
-    encoding: Encoding,
     /// The decoded text, without a byte order mark.
     pub text: String,
     pub values: Value,
-}
-
-/// The encoding of a file. PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Encoding {
-    Utf8,
-    Utf8WithBom,
-    Utf16Little,
-    Utf16Big,
 }
 
 /// Why a file cannot be read or edited. No variant quotes the file, which may hold secrets.
@@ -44,27 +34,8 @@ pub enum ValuesError {
 
 impl ValuesFile {
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, ValuesError> {
-        let (encoding, text) = match bytes {
-            [0xff, 0xfe, rest @ ..] => {
-                (Encoding::Utf16Little, decode_utf16(rest, u16::from_le_bytes))
-            }
-            [0xfe, 0xff, rest @ ..] => (Encoding::Utf16Big, decode_utf16(rest, u16::from_be_bytes)),
-            [0xef, 0xbb, 0xbf, rest @ ..] => (Encoding::Utf8WithBom, decode_utf8(rest)),
-            _ => (Encoding::Utf8, decode_utf8(bytes)),
-        };
-        let text = text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)?;
-        Ok(Self { name: name.to_owned(), encoding, values: parse_values(&text)?, text })
-    }
-
-    /// The file in the encoding that it came in.
-    pub fn to_bytes(&self) -> Vec<u8> {
-        let marked = format!("\u{feff}{}", self.text);
-        match self.encoding {
-            Encoding::Utf8 => self.text.clone().into_bytes(),
-            Encoding::Utf8WithBom => marked.into_bytes(),
-            Encoding::Utf16Little => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            Encoding::Utf16Big => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        }
+        let text = file::decode_text(bytes)?.into_owned();
+        Ok(Self { name: name.to_owned(), values: parse_values(&text)?, text })
     }
 
     /// Whether Helm would take the key from this file. It takes a list from one file as a whole.
@@ -90,16 +61,6 @@ impl ValuesFile {
         self.values = edited;
         Ok(changed)
     }
-}
-
-fn decode_utf8(bytes: &[u8]) -> Option<String> {
-    String::from_utf8(bytes.to_vec()).ok()
-}
-
-/// Returns `None` if the bytes are not UTF-16, for example because their number is odd.
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
 }
 
 fn parse_values(text: &str) -> Result<Value, ValuesError> {

@@ -72,8 +72,8 @@ impl DockerConfig {
             }
             Err(error) => return Err(failure(error.to_string())),
         };
-        let text = String::from_utf8_lossy(&bytes);
-        let text = text.trim_start_matches('\u{feff}').trim_end();
+        let text = file::decode_text(&bytes).map_err(|error| failure(error.to_string()))?;
+        let text = text.trim_end();
         if text.is_empty() {
             return Ok(Self::default());
         }

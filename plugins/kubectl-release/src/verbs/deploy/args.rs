@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use belay_connect::duration;
 use clap::Args;
 
-use crate::cli::{
-    change::{ChangeArgs, parse_reason},
-    duration,
-};
+use crate::cli::change::{ChangeArgs, parse_reason};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\

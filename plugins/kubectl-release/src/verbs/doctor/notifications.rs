@@ -3,6 +3,7 @@
 use std::{net::Ipv4Addr, ops::RangeInclusive};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use belay_connect::file::decode_text;
 use http::Uri;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -66,7 +67,7 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
 /// to a private address, which only the operator can tell.
 fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str> {
     let Some(secret) = secret else { return Some("does not exist") };
-    let Some(endpoint) = text_of(secret, "url").and_then(Endpoint::parse) else {
+    let Some(endpoint) = text_of(secret, "url").as_deref().and_then(Endpoint::parse) else {
         return Some("has no valid url");
     };
 
@@ -88,10 +89,9 @@ fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static
     }
 }
 
-fn text_of<'s>(secret: &'s Secret, key: &str) -> Option<&'s str> {
+fn text_of(secret: &Secret, key: &str) -> Option<String> {
     let bytes = &secret.data.as_ref()?.get(key)?.0;
-    // Some editors start a file with a byte order mark.
-    let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}').trim();
+    let text = decode_text(bytes).ok()?.trim().to_owned();
     if text.is_empty() { None } else { Some(text) }
 }
 

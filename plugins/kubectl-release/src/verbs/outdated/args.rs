@@ -6,7 +6,7 @@ use std::{
 };
 
 use belay_api::shell::quote;
-use belay_connect::{Environment, error_chain, file};
+use belay_connect::{Environment, duration, error_chain, file};
 use belay_registry::{
     AllowedHost, HostPolicy, Patience, Registry, RegistrySettings, support::egress::Proxy,
 };
@@ -14,7 +14,7 @@ use clap::Args;
 
 use crate::{
     Console, Error,
-    cli::{duration, output::OutputArgs},
+    cli::output::OutputArgs,
     connect::Cluster,
     read::registries::{Deadline, OwnAuthority},
 };

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use belay_api::rollback::Driver;
+use belay_connect::duration;
 use clap::Args;
 use serde_json::Value;
 
-use crate::cli::{
-    change::{ChangeArgs, InvalidPair, KeyValue, parse_pair, parse_reason},
-    duration,
-};
+use crate::cli::change::{ChangeArgs, InvalidPair, KeyValue, parse_pair, parse_reason};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
+use belay_connect::duration;
 use clap::{Args, ValueEnum};
 
 use super::selector::StatusSelector;
 use crate::{
     Session,
-    cli::{
-        duration,
-        output::{Format, OutputArgs},
-    },
+    cli::output::{Format, OutputArgs},
     read::fleet::Depth,
     verbs::display::DisplayOptions,
 };

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use belay_connect::file::decode_text;
 use tempfile::NamedTempFile;
 
 use crate::{Error, facts::values::ValuesFile};
@@ -52,12 +53,13 @@ fn prepare(edit: &FileEdit<'_>) -> io::Result<PreparedFile> {
     if metadata.permissions().readonly() {
         return Err(io::Error::other("it is read-only; make it writable first"));
     }
-    if fs::read(&destination)? != edit.before.to_bytes() {
+    let bytes = fs::read(&destination)?;
+    if !decode_text(&bytes).is_ok_and(|text| text == edit.before.text) {
         return Err(io::Error::other("it has changed since it was read; run the command again"));
     }
 
     let mut temp_file = NamedTempFile::new_in(destination.parent().unwrap_or(&destination))?;
-    temp_file.write_all(&edit.after.to_bytes())?;
+    temp_file.write_all(edit.after.text.as_bytes())?;
     #[cfg(unix)]
     {
         use std::os::unix::fs::{MetadataExt as _, fchown};
@@ -105,6 +107,18 @@ mod tests {
         assert!(link.is_symlink());
         assert_eq!(fs::read_to_string(&real).unwrap(), NEW);
         assert_eq!(fs::metadata(&real).unwrap().permissions().mode() & 0o777, 0o640);
+    }
+
+    #[test]
+    fn a_file_in_utf_16_is_written_in_utf_8() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("values.yaml");
+        let marked = format!("\u{feff}{OLD}");
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(&path, utf16).unwrap();
+
+        replace(&[&path]).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), NEW);
     }
 
     #[rstest::rstest]
