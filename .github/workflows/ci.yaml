@@ -31,11 +31,13 @@ jobs:
     - run: cargo xtask components --group keda
     - run: cargo xtask ci
   macos:
+    # A release builds and tries its own archives for macOS.
+    if: github.ref_type != 'tag'
     runs-on: macos-15
     timeout-minutes: 90
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
-    # Builds both command-line tools as the installation guide does, and runs them on example files.
+    # Builds both command-line tools as docs/build.md does, and runs them on example files.
     - run: cargo xtask dist --install --smoke-test

@@ -3,7 +3,6 @@ on:
   schedule:
   - cron: 17 2 * * *
   workflow_dispatch:
-  workflow_call:
 permissions:
   contents: read
 env:
@@ -42,6 +41,20 @@ jobs:
     # The group `alerts` downloads a package from apt's lists.
     - run: sudo apt-get update
     - run: cargo xtask test ${{ matrix.selection }} --kubernetes ${{ matrix.kubernetes }}
+  # Releases have no archives for these platforms, but people can build their own.
+  other-platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15-intel, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - run: cargo xtask dist --smoke-test
+      shell: bash
   dockerfile:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -60,8 +73,6 @@ jobs:
         persist-credentials: false
     - run: cargo xtask advisories
   searches:
-    # Its seeds differ in every run, so it must not decide whether a tag is released.
-    if: github.ref_type != 'tag'
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:

@@ -11,16 +11,12 @@ defaults: {run: {shell: bash}}
 jobs:
   ci:
     uses: ./.github/workflows/ci.yaml
-  all-groups:
-    uses: ./.github/workflows/nightly.yaml
   archives:
     strategy:
       matrix:
         include:
         - {platform: linux-arm64, runner: ubuntu-24.04-arm}
         - {platform: darwin-arm64, runner: macos-15}
-        - {platform: darwin-amd64, runner: macos-15-intel}
-        - {platform: windows-amd64, runner: windows-2025}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
@@ -34,7 +30,7 @@ jobs:
         path: target/dist/*-${{ matrix.platform }}.*
         if-no-files-found: error
   release:
-    needs: [ci, all-groups, archives]
+    needs: [ci, archives]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
@@ -45,18 +41,19 @@ jobs:
       with:
         persist-credentials: false
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-    # Builds and tests the programs that are packed below.
+    # Builds and tests the programs for Linux on amd64, which are packed below.
     - run: cargo xtask test --group packages
     - uses: actions/download-artifact@v7
       with:
         merge-multiple: true
         path: target/dist
-    - run: cargo xtask dist --tag "$GITHUB_REF_NAME" --url "$URL" --smoke-test --push "ghcr.io/$GITHUB_REPOSITORY/belay-operator"
+    - run: cargo xtask dist --tag "$GITHUB_REF_NAME" --url "$URL" --smoke-test --push "$IMAGE" --for-release
       env:
+        IMAGE: ghcr.io/${{ github.repository }}/belay-operator
         BELAY_REGISTRY_USERNAME: ${{ github.actor }}
         BELAY_REGISTRY_PASSWORD: ${{ github.token }}
     # GitHub's own program publishes the files, so that no third party's action gets the token.
-    - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." ./*gz ./*.tar release.yaml SHA256SUMS
+    - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md ./*gz ./*.tar release.yaml SHA256SUMS
       working-directory: target/dist
       env:
         GH_TOKEN: ${{ github.token }}

@@ -2,11 +2,38 @@
 
 use std::{fmt::Write as _, path::Path};
 
-use anyhow::{Result, ensure};
-use flate2::Compression;
+use anyhow::{Result, bail, ensure};
+use flate2::{Compression, read::GzDecoder};
 use glob::Pattern;
 
-use super::{Archive, Image, LOCAL_REPOSITORY, VERSION, files_below, read, read_text, root};
+use super::{
+    Archive, Image, LOCAL_REPOSITORY, VERSION, files_below, image::Blob, read, read_text, root,
+};
+
+/// The operator's chart, and the library chart.
+pub(super) const NAMES: [&str; 2] = ["belay", "belay-image"];
+
+const CONFIG_MEDIA_TYPE: &str = "application/vnd.cncf.helm.config.v1+json";
+const CONTENT_MEDIA_TYPE: &str = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";
+
+/// The file of a packed chart.
+pub(super) fn file_name(name: &str) -> String {
+    format!("{name}-{VERSION}.tgz")
+}
+
+/// The configuration and the layer that `helm push` would make of a packed chart.
+pub(super) fn blobs(name: &str, packed: &[u8]) -> Result<[Blob; 2]> {
+    let wanted = Path::new(name).join("Chart.yaml");
+    for entry in tar::Archive::new(GzDecoder::new(packed)).entries()? {
+        let entry = entry?;
+        if entry.path()? == wanted {
+            let metadata: serde_json::Value = serde_yaml::from_reader(entry)?;
+            let config = Blob::new(CONFIG_MEDIA_TYPE, metadata.to_string());
+            return Ok([config, Blob::new(CONTENT_MEDIA_TYPE, packed)]);
+        }
+    }
+    bail!("the packed chart has no {}", wanted.display())
+}
 
 /// Packs `charts/NAME`. `image` is the operator that the chart installs, and `repository` is where
 /// that image is pushed.

@@ -47,12 +47,12 @@ pub(super) struct Blob {
 }
 
 impl Blob {
-    fn new(media_type: &'static str, bytes: impl Into<Vec<u8>>) -> Self {
+    pub(super) fn new(media_type: &'static str, bytes: impl Into<Vec<u8>>) -> Self {
         let bytes = bytes.into();
         Self { media_type, digest: format!("sha256:{}", sha256(&bytes)), bytes }
     }
 
-    fn descriptor(&self) -> Value {
+    pub(super) fn descriptor(&self) -> Value {
         json!({ "mediaType": self.media_type, "digest": self.digest, "size": self.bytes.len() })
     }
 }
@@ -76,13 +76,7 @@ impl Image {
             let config =
                 image_config(platform, layer, &labels).with_context(|| format!("unpack {name}"))?;
             let layer = Blob::new(IMAGE_LAYER_GZIP_MEDIA_TYPE, layer);
-            let manifest = json!({
-                "schemaVersion": 2,
-                "mediaType": OCI_IMAGE_MEDIA_TYPE,
-                "config": config.descriptor(),
-                "layers": [layer.descriptor()],
-            });
-            let manifest = Blob::new(OCI_IMAGE_MEDIA_TYPE, manifest.to_string());
+            let manifest = manifest(&config, &layer);
 
             let mut entry = manifest.descriptor();
             entry["platform"] = json!({ "architecture": platform.arch, "os": platform.os });
@@ -167,6 +161,17 @@ fn image_config(platform: Platform, layer: &[u8], labels: &Value) -> Result<Blob
 
 fn blob_path(digest: &str) -> String {
     format!("blobs/{}", digest.replace(':', "/"))
+}
+
+/// The manifest of an image or a chart with one layer.
+pub(super) fn manifest(config: &Blob, layer: &Blob) -> Blob {
+    let manifest = json!({
+        "schemaVersion": 2,
+        "mediaType": OCI_IMAGE_MEDIA_TYPE,
+        "config": config.descriptor(),
+        "layers": [layer.descriptor()],
+    });
+    Blob::new(OCI_IMAGE_MEDIA_TYPE, manifest.to_string())
 }
 
 fn index(manifests: &[Value]) -> Blob {

@@ -7,6 +7,7 @@ mod image;
 mod install;
 pub mod krew;
 mod licences;
+mod notes;
 mod platform;
 mod push;
 mod smoke;
@@ -35,6 +36,9 @@ pub const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 /// The chart's default image, unless `--push` names another. No registry serves it.
 pub const LOCAL_REPOSITORY: &str = "localhost/belay-operator";
+
+/// The command-line tools.
+const TOOLS: [&str; 2] = ["belay", "kubectl-release"];
 
 /// The programs that get an archive. The operator's archive is the layer of its image.
 const PROGRAMS: [&str; 3] = ["belay", "kubectl-release", image::PROGRAM];
@@ -74,9 +78,9 @@ impl Packages {
 
         let image = Image::of(&files, url)?;
         let operator_chart = chart::pack("belay", url, image.as_ref(), repository)?;
-        files.insert(format!("belay-{VERSION}.tgz"), operator_chart);
+        files.insert(chart::file_name("belay"), operator_chart);
         let image_chart = chart::pack("belay-image", url, None, None)?;
-        files.insert(format!("belay-image-{VERSION}.tgz"), image_chart);
+        files.insert(chart::file_name("belay-image"), image_chart);
 
         if let Some(image) = &image {
             let archive = image.archive(repository.unwrap_or(LOCAL_REPOSITORY), here)?;
@@ -92,6 +96,25 @@ impl Packages {
         }
         files.insert("SHA256SUMS".to_owned(), sums.into());
         Ok(Self { files, image })
+    }
+
+    /// Uploads both charts beside the image, and returns their names with the digests.
+    pub async fn push_charts(&self, destination: &Destination) -> Result<Vec<String>> {
+        let mut pushed = Vec::new();
+        for name in chart::NAMES {
+            let file = chart::file_name(name);
+            let packed = self.files.get(&file).with_context(|| format!("{file} is missing"))?;
+            pushed.push(destination.push_chart(name, packed).await?);
+        }
+        Ok(pushed)
+    }
+
+    /// Adds the notes for a release of the project at `url`. They have no line in `SHA256SUMS`,
+    /// because nobody downloads them.
+    pub fn add_notes(&mut self, url: &str, destination: &Destination) -> Result<()> {
+        let text = notes::write(&self.files, url, destination)?;
+        self.files.insert(notes::FILE.to_owned(), text.into());
+        Ok(())
     }
 
     /// Writes them into a folder, and returns their paths.
@@ -113,7 +136,7 @@ fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Fi
     let packer = ProgramPacker { platform, programs, licences: &licences };
 
     let mut archives = Vec::new();
-    for name in ["belay", "kubectl-release"] {
+    for name in TOOLS {
         archives.push((platform.archive(name), packer.archive(name, "", "")?));
     }
 

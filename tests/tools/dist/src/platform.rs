@@ -14,7 +14,7 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// The platforms that are released.
+    /// The platforms that can be packed. A release has those that its workflow builds.
     pub const ALL: [Self; 5] = [
         Self { os: "linux", arch: "amd64" },
         Self { os: "linux", arch: "arm64" },
@@ -23,7 +23,7 @@ impl Platform {
         Self { os: "windows", arch: "amd64" },
     ];
 
-    /// The platform of the running program. Fails if nothing is released for it.
+    /// The platform of the running program. Fails if it cannot be packed.
     pub fn here() -> Result<Self> {
         let os = std::env::consts::OS;
         let arch = std::env::consts::ARCH;
@@ -37,7 +37,7 @@ impl Platform {
         Self::ALL
             .into_iter()
             .find(|platform| platform.os == go_os && platform.arch == go_arch)
-            .with_context(|| format!("nothing is released for {os} on {arch}"))
+            .with_context(|| format!("there are no packages for {os} on {arch}"))
     }
 
     /// A program's file name.

@@ -1,8 +1,8 @@
-//! Uploads the image to a registry.
+//! Uploads the image and the charts to a registry.
 
 use std::{env, time::Duration};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use http::HeaderValue;
 use oci_client::{
     Client, Reference, RegistryOperation,
@@ -11,7 +11,10 @@ use oci_client::{
     secrets::RegistryAuth,
 };
 
-use super::{Image, VERSION, image::Blob};
+use super::{
+    Image, VERSION, chart,
+    image::{self, Blob},
+};
 
 const USERNAME: &str = "BELAY_REGISTRY_USERNAME";
 const PASSWORD: &str = "BELAY_REGISTRY_PASSWORD";
@@ -21,6 +24,7 @@ pub struct Destination {
     tagged: Reference,
     auth: RegistryAuth,
     client: Client,
+    pub(super) plain_http: bool,
 }
 
 impl Destination {
@@ -52,7 +56,7 @@ impl Destination {
             read_timeout: Some(Duration::from_mins(5)),
             ..ClientConfig::default()
         })?;
-        Ok(Self { tagged, auth, client })
+        Ok(Self { tagged, auth, client, plain_http })
     }
 
     /// `HOST/PATH`, for the chart.
@@ -60,19 +64,62 @@ impl Destination {
         format!("{}/{}", self.tagged.registry(), self.tagged.repository())
     }
 
-    /// Uploads the image, and returns its name with the digest.
-    pub async fn push(&self, image: &Image) -> Result<String> {
-        self.upload(image)
-            .await
-            .map_err(|error| anyhow!("push {}: {}", self.tagged, explain(error)))?;
-        Ok(format!("{}@{}", self.tagged, image.index.digest))
+    /// The repository without its last part. The charts go there, beside the image.
+    pub(super) fn folder(&self) -> String {
+        let repository = self.repository();
+        repository.rsplit_once('/').map(|(folder, _)| folder).unwrap_or_default().to_owned()
     }
 
-    /// The tag comes last, so it never names an incomplete image.
-    async fn upload(&self, image: &Image) -> Result<(), OciDistributionError> {
-        let Self { tagged, auth, client } = self;
+    /// Fails if a chart would replace the image.
+    pub fn check_room_for_charts(&self) -> Result<()> {
+        for name in chart::NAMES {
+            ensure!(
+                self.repository() != format!("{}/{name}", self.folder()),
+                "the chart {name} would replace the image: give --push another name, such as \
+                 {}/belay-operator",
+                self.folder()
+            );
+        }
+        Ok(())
+    }
+
+    /// Uploads the image, and returns its name with the digest.
+    pub async fn push(&self, image: &Image) -> Result<String> {
+        self.push_as(&self.tagged, &image.blobs, &image.manifests, &image.index).await
+    }
+
+    /// Uploads a packed chart, and returns its name with the digest.
+    pub(super) async fn push_chart(&self, name: &str, packed: &[u8]) -> Result<String> {
+        let tagged = format!("{}/{name}:{VERSION}", self.folder()).parse()?;
+        let [config, layer] = chart::blobs(name, packed)?;
+        let manifest = image::manifest(&config, &layer);
+        self.push_as(&tagged, &[config, layer], &[], &manifest).await
+    }
+
+    /// Uploads `top` with the tag, after the `blobs` and `manifests` that it refers to.
+    async fn push_as(
+        &self,
+        tagged: &Reference,
+        blobs: &[Blob],
+        manifests: &[Blob],
+        top: &Blob,
+    ) -> Result<String> {
+        let failed = |error| anyhow!("push {tagged}: {}", explain(error));
+        // The tag comes last, so it never names something incomplete.
+        self.upload_parts(tagged, blobs, manifests).await.map_err(failed)?;
+        self.push_manifest(tagged, top).await.map_err(failed)?;
+        Ok(format!("{tagged}@{}", top.digest))
+    }
+
+    async fn upload_parts(
+        &self,
+        tagged: &Reference,
+        blobs: &[Blob],
+        manifests: &[Blob],
+    ) -> Result<(), OciDistributionError> {
+        let Self { auth, client, .. } = self;
         client.auth(tagged, auth, RegistryOperation::Push).await?;
-        for blob in &image.blobs {
+        for blob in blobs {
             match client.push_blob(tagged, blob.bytes.clone(), &blob.digest).await {
                 // Some registries, such as crane's, do not say where they have put it.
                 Err(OciDistributionError::RegistryNoLocationError)
@@ -82,7 +129,7 @@ impl Destination {
             }
         }
 
-        for manifest in &image.manifests {
+        for manifest in manifests {
             // With a registry that sends no location, oci-client 0.18 panics unless the URL ends in
             // the tag. So the digest is also given as the tag. Only the digest is sent.
             let by_digest = Reference::with_tag_and_digest(
@@ -93,7 +140,7 @@ impl Destination {
             );
             self.push_manifest(&by_digest, manifest).await?;
         }
-        self.push_manifest(tagged, &image.index).await
+        Ok(())
     }
 
     async fn push_manifest(

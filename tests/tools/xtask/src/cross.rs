@@ -12,7 +12,7 @@ use crate::cargo::Cargo;
 
 const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
 
-/// What the release workflow builds on those systems.
+/// What `cargo xtask dist` builds on those systems.
 const PACKAGES: [&str; 4] = ["belay-post-renderer", "kubectl-release", "belay-dist", "xtask"];
 
 pub(crate) const NAME: &str = "type check for macOS and Windows";

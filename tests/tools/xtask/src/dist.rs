@@ -39,6 +39,10 @@ pub(crate) struct Options {
     /// The project's GitHub address, for the charts, the plugin and krew's downloads.
     #[arg(long)]
     url: Option<String>,
+    /// Also uploads both charts beside the image, and writes the commands that install this release
+    /// to `notes.md`.
+    #[arg(long, requires_all = ["url", "push"])]
+    for_release: bool,
     /// Fails unless this git tag matches the version.
     #[arg(long)]
     tag: Option<String>,
@@ -83,6 +87,9 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     }
     if options.plain_http {
         packer.arg("--plain-http");
+    }
+    if options.for_release {
+        packer.arg("--for-release");
     }
     if options.smoke_test {
         packer.arg("--smoke-test");

@@ -27,6 +27,8 @@ struct Arguments {
     push: Option<String>,
     #[arg(long)]
     plain_http: bool,
+    #[arg(long, requires_all = ["url", "push"])]
+    for_release: bool,
     #[arg(long)]
     smoke_test: bool,
 }
@@ -43,7 +45,8 @@ async fn main() -> ExitCode {
 }
 
 async fn run(arguments: Arguments) -> Result<()> {
-    let Arguments { programs, out, install, url, push, plain_http, smoke_test } = arguments;
+    let Arguments { programs, out, install, url, push, plain_http, for_release, smoke_test } =
+        arguments;
 
     if let Some(url) = &url {
         ensure!(
@@ -57,15 +60,24 @@ async fn run(arguments: Arguments) -> Result<()> {
         push.map(|repository| Destination::new(&repository, plain_http)).transpose()?;
     let repository = destination.as_ref().map(Destination::repository);
 
-    let packages = Packages::pack(&programs, &out, url, repository.as_deref())?;
+    let mut packages = Packages::pack(&programs, &out, url, repository.as_deref())?;
+    if for_release && let (Some(url), Some(destination)) = (url, &destination) {
+        destination.check_room_for_charts()?;
+        packages.add_notes(url, destination)?;
+    }
     if smoke_test {
         packages.smoke_test()?;
     }
 
-    // The image is pushed before the files are written, so that no chart names a missing image.
+    // The image is pushed first, so that no chart names a missing image.
     if let Some(destination) = destination {
         let image = packages.image.as_ref().context("there is no image to push: build on Linux")?;
         writeln!(io::stdout(), "pushed {}", destination.push(image).await?)?;
+        if for_release {
+            for chart in packages.push_charts(&destination).await? {
+                writeln!(io::stdout(), "pushed {chart}")?;
+            }
+        }
     }
     for path in packages.write(&out)? {
         writeln!(io::stdout(), "wrote {}", path.display())?;
