@@ -1,7 +1,8 @@
 # A job for GitHub Actions that lets Belay roll out each commit's image. The chart is deployed separately.
-# It needs kubectl, and the rights in rights.yaml. docs/guide/ci.md explains it.
+# It needs the rights in rights.yaml. docs/guide/ci.md explains it.
 # Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true". A crashing commit then fails after about
 # half a minute instead of ten minutes, but so does a good one whose Secret or database arrives late.
+# Write Belay's repository in place of OWNER/belay.
 name: Deploy the image
 on:
   push:
@@ -14,15 +15,6 @@ concurrency: ${{ github.workflow_ref }}
 jobs:
   deploy:
     runs-on: ubuntu-24.04
-    env:
-      # The name of the Deployment. In a group, any member will do.
-      TARGET: web
-      NAMESPACE: shop
-      # The folder that serves the files of `cargo xtask dist`.
-      BELAY_DOWNLOADS: https://downloads.example/belay
-      BELAY_VERSION: 0.8.0
-      # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
-      PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
     steps:
     - uses: actions/checkout@v5
     # These four steps build the image. Yours can differ, but must have pushed it when they end.
@@ -50,32 +42,12 @@ jobs:
         context: .
         push: true
         tags: ${{ steps.image.outputs.tags }}
-    - name: Get the kubectl plugin
-      run: |
-        tools=$(mktemp -d "$RUNNER_TEMP/belay.XXXXXX")
-        archive="kubectl-release-v$BELAY_VERSION-linux-amd64.tar.gz"
-        curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
-        echo "$PLUGIN_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
-        tar -xzf "$tools/$archive" -C "$tools" kubectl-release
-        echo "$tools" >> "$GITHUB_PATH"
-    - name: Log in to the cluster
-      # You can replace this step with your cloud provider's login.
-      env:
-        KUBECONFIG_TEXT: ${{ secrets.KUBECONFIG }}
-      run: |
-        kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
-        printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
-        echo "KUBECONFIG=$kubeconfig" >> "$GITHUB_ENV"
-    - name: Stop a second attempt unless its commit is the newest
-      # Belay cannot recognise an old commit whose job was cancelled, because that commit has never run.
-      if: github.run_attempt != '1'
-      run: |
-        newest=$(git ls-remote origin "$GITHUB_REF" | cut -f1)
-        if [ "$newest" != "$GITHUB_SHA" ]; then
-          echo "::error::The newest commit of $GITHUB_REF is ${newest:-unknown}, so this job deploys nothing."
-          exit 1
-        fi
-    - name: Deploy the image
-      env:
-        TAG: ${{ steps.image.outputs.version }}
-      run: kubectl release deploy "$TARGET" "$TAG" --namespace "$NAMESPACE" --yes --wait
+    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+      with:
+        kubeconfig: ${{ secrets.KUBECONFIG }}
+    - uses: OWNER/belay/plugins/actions/deploy@v0.9.0
+      with:
+        # The name of the Deployment. In a group, any member will do.
+        target: web
+        namespace: shop
+        tag: ${{ steps.image.outputs.version }}

@@ -1,6 +1,7 @@
 # A workflow for GitHub Actions that releases a Git tag to staging, and promotes it once it is healthy there.
-# It needs kubectl, and the rights in rights-staging.yaml. It has none in production. docs/guide/staging.md explains it.
+# It needs the rights in rights-staging.yaml. It has none in production. docs/guide/staging.md explains it.
 # Give both environments the same belay.dev/range, and give staging belay.dev/prereleases: "true".
+# Write Belay's repository in place of OWNER/belay.
 name: Release
 on:
   push:
@@ -16,20 +17,18 @@ jobs:
       contents: write
       packages: write
     # The next release must not replace this one while your tests run.
-    concurrency: staging
+    concurrency:
+      group: staging
+      # Without this, a third tag would cancel the second while that waits, and leave it without an image.
+      queue: max
     env:
       # The name of the Deployment. In a group, any member will do.
       TARGET: web
       NAMESPACE: shop-staging
-      # The folder that serves the files of `cargo xtask dist`.
-      BELAY_DOWNLOADS: https://downloads.example/belay
-      BELAY_VERSION: 0.8.0
-      # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
-      PLUGIN_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
     steps:
     - uses: actions/checkout@v5
       with:
-        # The token can promote a release, so the build and the tests should not find it.
+        # The token can promote, so your tests should not find it.
         persist-credentials: false
     # These four steps build the image. Yours can differ, but must have pushed it when they end.
     - uses: docker/login-action@v4
@@ -57,30 +56,23 @@ jobs:
         context: .
         push: true
         tags: ${{ steps.image.outputs.tags }}
-    - name: Get the kubectl plugin
-      run: |
-        tools=$(mktemp -d "$RUNNER_TEMP/belay.XXXXXX")
-        archive="kubectl-release-v$BELAY_VERSION-linux-amd64.tar.gz"
-        curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
-        echo "$PLUGIN_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
-        tar -xzf "$tools/$archive" -C "$tools" kubectl-release
-        echo "$tools" >> "$GITHUB_PATH"
-    - name: Log in to staging
-      # You can replace this step with your cloud provider's login.
-      env:
-        KUBECONFIG_TEXT: ${{ secrets.STAGING_KUBECONFIG }}
-      run: |
-        kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
-        printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
-        echo "KUBECONFIG=$kubeconfig" >> "$GITHUB_ENV"
+    - name: Log out of the registry
+      # The login has stored the token, which can promote. Your tests should not find it.
+      run: docker logout ghcr.io
+    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+      with:
+        kubeconfig: ${{ secrets.STAGING_KUBECONFIG }}
     - name: Publish a pre-release, unless an earlier attempt has
       # Do not add --target. GitHub refuses the job's token if that commit changes a workflow.
       env:
         GH_TOKEN: ${{ github.token }}
       run: |
-        if ! gh release view "$TAG" --repo "$GITHUB_REPOSITORY" > /dev/null 2>&1; then
-          gh release create "$TAG" --repo "$GITHUB_REPOSITORY" --prerelease --verify-tag --generate-notes
-        fi
+        # A tool such as Release Drafter may have prepared a draft for this tag.
+        case $(gh release view "$TAG" --repo "$GITHUB_REPOSITORY" --json isDraft --jq .isDraft 2> /dev/null) in
+          true) gh release edit "$TAG" --repo "$GITHUB_REPOSITORY" --draft=false --prerelease ;;
+          false) echo "$TAG is published already." ;;
+          *) gh release create "$TAG" --repo "$GITHUB_REPOSITORY" --prerelease --verify-tag --generate-notes ;;
+        esac
     - name: Wait until the version is healthy in staging
       run: kubectl release status "$TARGET" --namespace "$NAMESPACE" --until ready --for "$TAG" --timeout 30m
     # Add the steps that test staging here.

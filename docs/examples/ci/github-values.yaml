@@ -1,5 +1,6 @@
 # A scheduled job for GitHub Actions. It writes the running versions of Helm releases into their values files,
 # and keeps one pull request open for each file that is behind.
+# Write Belay's repository in place of OWNER/belay.
 name: Update the values
 on:
   schedule:
@@ -22,30 +23,12 @@ jobs:
       RELEASE: ${{ matrix.release }}
       NAMESPACE: ${{ matrix.namespace }}
       VALUES: ${{ matrix.values }}
-      # The folder that serves the files of `cargo xtask dist`.
-      BELAY_DOWNLOADS: https://downloads.example/belay
-      BELAY_VERSION: 0.8.0
-      # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
-      BELAY_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
     steps:
     - uses: actions/checkout@v5
-    - name: Get the kubectl plugin
-      run: |
-        tools=$(mktemp -d "$RUNNER_TEMP/belay.XXXXXX")
-        archive="kubectl-release-v$BELAY_VERSION-linux-amd64.tar.gz"
-        curl --fail --silent --show-error --location --retry 3 --output "$tools/$archive" "$BELAY_DOWNLOADS/$archive"
-        echo "$BELAY_ARCHIVE_SHA256  $tools/$archive" | sha256sum -c -
-        tar -xzf "$tools/$archive" -C "$tools" kubectl-release
-        echo "$tools" >> "$GITHUB_PATH"
-    - name: Log in to the cluster
-      # You can replace this step with your cloud provider's login. If that uses OIDC, also add `id-token: write` to
-      # `permissions` above.
-      env:
-        KUBECONFIG_TEXT: ${{ secrets[matrix.kubeconfig] }}
-      run: |
-        kubeconfig=$(mktemp "$RUNNER_TEMP/kubeconfig.XXXXXX")
-        printf '%s\n' "$KUBECONFIG_TEXT" > "$kubeconfig"
-        echo "KUBECONFIG=$kubeconfig" >> "$GITHUB_ENV"
+    # If you use your cloud provider's login with OIDC instead, also add `id-token: write` to `permissions` above.
+    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+      with:
+        kubeconfig: ${{ secrets[matrix.kubeconfig] }}
     - name: Write the running versions
       # Exit code 3 means that a workload has no healthy version. The others are still written.
       run: |

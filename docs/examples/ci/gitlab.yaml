@@ -3,9 +3,9 @@ deploy:
   rules:
   - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   variables:
-    # The folder that serves the files of `cargo xtask dist`.
-    BELAY_DOWNLOADS: https://downloads.example/belay
-    BELAY_VERSION: 0.8.0
+    BELAY_VERSION: 0.9.0
+    # The folder that serves the release's files. Write Belay's repository in place of OWNER/belay.
+    BELAY_DOWNLOADS: https://github.com/OWNER/belay/releases/download/v$BELAY_VERSION
     # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
     BELAY_ARCHIVE_SHA256: copy-it-from-SHA256SUMS
   before_script:

@@ -13,20 +13,21 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit}
 subjects:
 - {kind: ServiceAccount, name: ci}
 ---
-# Before `belay` lets a chart change a replica count, it checks that no autoscaler owns it.
+# The role `edit` does not cover KEDA's ScaledObjects. Helm needs them if your chart has one, and `belay` lists them
+# before it lets a chart change a replica count. Add any other custom resources of your chart here.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: list-scaledobjects
+  name: ci-custom-resources
 rules:
 - apiGroups: [keda.sh]
   resources: [scaledobjects]
-  verbs: [list]
+  verbs: [get, list, watch, create, update, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: ci-list-scaledobjects
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: list-scaledobjects}
+  name: ci-custom-resources
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ci-custom-resources}
 subjects:
 - {kind: ServiceAccount, name: ci}

@@ -84,7 +84,7 @@ impl Bed {
         github.set_limits(LimitSettings::off())?;
         let none: [&str; 0] = [];
         let token = github.create_token("guide", &Rights::read(none).everywhere())?;
-        let desk = Arc::new(Desk { github, registry: Registry::start(cluster).await? });
+        let desk = Arc::new(Desk::new(github, Registry::start(cluster).await?)?);
         let port = desk.open()?;
         let private = desk.registry.front(&format!("acme-{page}/web"), Some(LOGIN)).await?;
         let chat = Chat::start()?;

@@ -4,7 +4,7 @@
 //! pushes to the registry: `gh release create v1.1.0 --repo acme/web`, `gh repo create acme/web
 //! --private`. `gh workflow run build --repo acme/web --ref COMMIT` pushes a new image as `latest`,
 //! or as the tag of `--field tag=TAG`, and prints its digest. `gh release edit` sets a release's
-//! flags, and `gh release view` prints the tag of a release, by default of the latest one.
+//! flags. `gh release view` prints the tag of the latest release, or whether a given one is a draft.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use belay_testkit::{
-    github::{GitHub, MakeLatest, NewRelease, ReleaseEdit},
+    github::{GitHub, MakeLatest, NewRelease, ReleaseEdit, Rights},
     registry::Registry,
 };
 use serde_json::Value;
@@ -27,9 +27,17 @@ use tokio::runtime::Runtime;
 pub(super) struct Desk {
     pub(super) github: GitHub,
     pub(super) registry: Registry,
+    /// It may write, because only such a token sees drafts.
+    token: String,
 }
 
 impl Desk {
+    pub(super) fn new(github: GitHub, registry: Registry) -> Result<Self> {
+        let none: [&str; 0] = [];
+        let token = github.create_token("gh", &Rights::write(none).everywhere())?;
+        Ok(Self { github, registry, token })
+    }
+
     /// Serves for as long as the test process lives; returns the port.
     pub(super) fn open(self: &Arc<Self>) -> Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("open the desk")?;
@@ -62,11 +70,19 @@ impl Desk {
             let mut rest = words.iter().skip_while(|word| **word != name);
             rest.nth(1).copied()
         };
+        let flag = |name: &str| {
+            words.iter().find_map(|word| match word.strip_prefix(name)? {
+                "" => Some(true),
+                "=false" => Some(false),
+                _ => None,
+            })
+        };
         match words {
             ["release", "create", tag, ..] => {
                 let repo = option("--repo").context("it has no --repo")?;
                 let release = NewRelease {
                     prerelease: words.contains(&"--prerelease"),
+                    draft: words.contains(&"--draft"),
                     ..NewRelease::new(*tag)
                 };
                 self.publish(repo, release).await?;
@@ -75,16 +91,24 @@ impl Desk {
             ["release", "edit", tag, ..] => {
                 let repo = option("--repo").context("it has no --repo")?;
                 let edit = ReleaseEdit {
-                    prerelease: words.contains(&"--prerelease=false").then_some(false),
+                    draft: flag("--draft"),
+                    prerelease: flag("--prerelease"),
                     make_latest: words.contains(&"--latest").then_some(MakeLatest::True),
                     ..ReleaseEdit::default()
                 };
                 self.github.edit(repo, tag, edit)?;
                 Ok(format!("https://github.com/{repo}/releases/tag/{tag}"))
             }
-            ["release", "view", "--repo", repo] => self.read_tag(repo, "latest").await,
-            ["release", "view", tag, "--repo", repo] => {
-                self.read_tag(repo, &format!("tags/{tag}")).await
+            ["release", "view", "--repo", repo] => {
+                let latest = self.read(repo, "releases/latest").await?;
+                Ok(latest["tag_name"].as_str().context("a release without a tag")?.to_owned())
+            }
+            ["release", "view", tag, "--repo", repo, "--json", "isDraft", "--jq", ".isDraft"] => {
+                // Like gh, this finds drafts too.
+                let releases = self.read(repo, "releases").await?;
+                let mut releases = releases.as_array().into_iter().flatten();
+                let release = releases.find(|release| release["tag_name"] == *tag);
+                Ok(release.context("release not found")?["draft"].to_string())
             }
             ["workflow", "run", "build", ..] => {
                 let repo = option("--repo").context("it has no --repo")?;
@@ -104,12 +128,11 @@ impl Desk {
         }
     }
 
-    /// Asks GitHub's API for the tag of the release at this path.
-    async fn read_tag(&self, repo: &str, path: &str) -> Result<String> {
-        let url = format!("{}/repos/{repo}/releases/{path}", self.github.base_url());
+    /// Asks GitHub's API for a path below the repository.
+    async fn read(&self, repo: &str, path: &str) -> Result<Value> {
+        let url = format!("{}/repos/{repo}/{path}", self.github.base_url());
         let request = reqwest::Client::new().get(url).header("user-agent", "gh");
-        let release: Value = request.send().await?.error_for_status()?.json().await?;
-        Ok(release["tag_name"].as_str().context("a release without a tag")?.to_owned())
+        Ok(request.bearer_auth(&self.token).send().await?.error_for_status()?.json().await?)
     }
 
     /// Pushes the image of a release, then publishes it.

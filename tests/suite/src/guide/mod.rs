@@ -8,6 +8,7 @@ mod repeat;
 pub mod session;
 mod shell;
 pub mod shown;
+pub mod workflow;
 
 /// The pages that the `smoke` tests run. Together they show each main feature.
 pub const SMOKE: [&str; 6] = ["applications", "follow", "helm", "incident", "outdated", "staging"];

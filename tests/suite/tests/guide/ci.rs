@@ -1,58 +1,34 @@
-//! The shell steps of the example jobs for GitHub Actions and GitLab.
+//! The example jobs for GitHub Actions and GitLab, and Belay's actions that they call.
 
 use std::{
     fs,
     os::unix::fs::{PermissionsExt as _, symlink},
-    path::Path,
+    path::{Path, PathBuf},
     process::Output,
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_components::{Binary, Load};
-use belay_dist::{Platform, archive::Archive, sha256};
-use belay_suite::{helms::Major, programs::beside_test};
+use belay_dist::{Platform, TAG, archive::Archive, sha256};
+use belay_suite::{
+    guide::workflow::{self, read_example},
+    helms::Major,
+    programs::beside_test,
+};
 use belay_testkit::{
     Cluster,
     cluster::{Options, PrivateCluster},
     exhaustive,
+    keda::Keda,
 };
 use flate2::Compression;
 use futures::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use rstest::rstest;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
 use super::{bed::Bed, session::top, stories};
-
-/// What GitHub's runner does after each step.
-const NEXT_STEP: &str = r#"
-while read -r line; do export "$line"; done < "$GITHUB_ENV"
-while read -r line; do PATH="$line:$PATH"; done < "$GITHUB_PATH"
-"#;
-
-/// Does what GitHub's runner does with a step. Of the actions, only the build leaves a trace.
-pub(super) fn to_shell(step: &Value) -> Result<String> {
-    let commands = match (step["run"].as_str(), step["uses"].as_str()) {
-        (Some(commands), _) => commands,
-        (_, Some(action)) if action.starts_with("docker/build-push-action") => "docker push",
-        _ => return Ok(String::new()),
-    };
-    let condition = match step["if"].as_str() {
-        None => "true",
-        Some("github.run_attempt != '1'") => r#"[ "$GITHUB_RUN_ATTEMPT" != 1 ]"#,
-        Some("steps.earlier.outputs.built != 'true'") => {
-            r#"! grep -qs built=true "$GITHUB_OUTPUT""#
-        }
-        Some(other) => bail!("this test cannot evaluate `{other}`"),
-    };
-    Ok(format!("if {condition}; then (\n{commands}\n); fi{NEXT_STEP}"))
-}
-
-pub(super) fn read_example(name: &str) -> Result<Value> {
-    let text = fs::read_to_string(top(&format!("docs/examples/ci/{name}.yaml")))?;
-    Ok(serde_yaml::from_str(&text)?)
-}
 
 struct Job {
     variables: Value,
@@ -62,22 +38,23 @@ struct Job {
 impl Job {
     fn read(service: &str) -> Result<Self> {
         let file = read_example(service)?;
-        let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
         if let Some(jobs) = file["jobs"].as_object() {
-            let job = jobs.values().next().context("no job")?;
-            let script = items(&job["steps"]).iter().map(to_shell).collect::<Result<_>>()?;
-            return Ok(Self { variables: job["env"].clone(), script });
+            let name = jobs.keys().next().context("no job")?;
+            return Ok(Self { variables: json!({}), script: workflow::script(&file, name)? });
         }
+
         let job = &file["deploy"];
+        let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
         let steps = [items(&job["before_script"]), items(&job["script"])].concat();
         let script = steps.iter().filter_map(Value::as_str).collect::<Vec<_>>().join("\n");
         Ok(Self { variables: job["variables"].clone(), script })
     }
 
-    /// `runner` is its home folder, and also serves the archive.
+    /// `runner` is its home folder, and also serves the release. The job pins the `checksum` for
+    /// the archive of `belay`.
     async fn run(&self, runner: &Path, checksum: &str) -> Result<Output> {
         let mut shell = Command::new("bash");
-        shell.env_clear().current_dir(runner).args(["-ec", &self.script]);
+        shell.env_clear().current_dir(runner).args(["-eo", "pipefail", "-c", &self.script]);
         for (name, value) in self.variables.as_object().context("no variables")? {
             shell.env(name, value.as_str().context("no text")?);
         }
@@ -88,30 +65,47 @@ impl Job {
         shell.envs(["HOME", "RUNNER_TEMP", "TMPDIR"].map(|name| (name, runner)));
         shell.env("PATH", format!("{}:/usr/bin:/bin", runner.display()));
         shell.env("KUBECONFIG", Cluster::shared().await?.admin_kubeconfig());
-        shell.env("BELAY_DOWNLOADS", format!("file://{}", runner.display()));
+
+        let downloads = downloads(runner);
+        let sums = fs::read_to_string(downloads.join("SHA256SUMS"))?;
+        let (_, others) = sums.split_once(' ').context("no checksums")?;
+        shell.env("GITHUB_SERVER_URL", format!("file://{}", runner.display()));
+        shell.env("WITH_SHA256SUMS", format!("{checksum} {others}"));
+        shell.env("BELAY_DOWNLOADS", format!("file://{}", downloads.display()));
         Ok(shell.env("BELAY_ARCHIVE_SHA256", checksum).output().await?)
     }
 }
 
-/// Puts a program's archive where the job downloads it, and returns its checksum.
-fn serve_archive(runner: &Path, program: &str) -> Result<String> {
-    serve_as(runner, program, fs::read(beside_test(program)?)?)
+/// Where a server with this top folder has the files of the release that the examples name.
+fn downloads(server: &Path) -> PathBuf {
+    server.join("OWNER/belay/releases/download").join(TAG)
 }
 
-/// Like `serve_archive`, with a script that starts the program. A story runs dozens of jobs, which
-/// would otherwise spend most of their time on unpacking debug builds.
-fn serve_script(runner: &Path, program: &str) -> Result<String> {
-    let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", beside_test(program)?.display());
-    serve_as(runner, program, script.into_bytes())
-}
+/// Puts a release where the jobs download it, and returns the checksum for the archive of `belay`.
+///
+/// Each archive has a script that starts the program. A story runs dozens of jobs, which would
+/// otherwise spend most of their time on unpacking debug builds.
+fn serve_release(server: &Path) -> Result<String> {
+    let folder = downloads(server);
+    fs::create_dir_all(&folder)?;
 
-fn serve_as(runner: &Path, program: &str, content: Vec<u8>) -> Result<String> {
-    let mut archive = Archive::default();
-    archive.program(program, content);
-    let archive = archive.pack(Compression::none())?;
-    let name = Platform { os: "linux", arch: "amd64" }.archive(program);
-    fs::write(runner.join(name), &archive)?;
-    Ok(sha256(&archive))
+    let mut lines = Vec::new();
+    for program in ["belay", "kubectl-release"] {
+        let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", beside_test(program)?.display());
+        let mut archive = Archive::default();
+        archive.program(program, script.into_bytes());
+        let archive = archive.pack(Compression::none())?;
+
+        // GitLab's job always takes the archive for amd64.
+        fs::write(folder.join(Platform { os: "linux", arch: "amd64" }.archive(program)), &archive)?;
+        let name = Platform::here()?.archive(program);
+        fs::write(folder.join(&name), &archive)?;
+        lines.push(format!("{}  {name}\n", sha256(&archive)));
+    }
+
+    let sums = lines.concat();
+    fs::write(folder.join("SHA256SUMS"), &sums)?;
+    Ok(sums.split(' ').next().unwrap_or_default().to_owned())
 }
 
 /// Uses a plugin that the runner has, and one that the job installs. Helm 4 unpacks an archive into
@@ -146,7 +140,7 @@ async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
     let runner = folder.path();
     symlink(cluster.components().binary(helm)?, runner.join("helm"))?;
     symlink(top("tests/suite/charts/guide"), runner.join("chart"))?;
-    let checksum = serve_archive(runner, "belay")?;
+    let checksum = serve_release(runner)?;
     let mut job = Job::read(service)?;
     job.script = job.script.replace("shop", &cluster.namespace("ci").await?);
     job.script.push_str(OTHER_PLUGINS);
@@ -155,7 +149,8 @@ async fn a_job_refuses_a_wrong_archive_and_deploys_twice_on_one_runner(
 
     let refused = job.run(runner, &sha256(b"another archive")).await?;
     let said = String::from_utf8_lossy(&refused.stdout);
-    ensure!(!refused.status.success() && said.trim_end().ends_with("FAILED"), "{refused:?}");
+    let refusal = if service == "gitlab" { "FAILED" } else { "so it was not unpacked" };
+    ensure!(!refused.status.success() && said.contains(refusal), "{refused:?}");
     for revision in ["REVISION: 1", "REVISION: 2"] {
         let ran = job.run(runner, &checksum).await?;
         let said = String::from_utf8_lossy(&ran.stdout);
@@ -171,19 +166,14 @@ $ helm upgrade belay "$CHART" -n belay-system --reset-then-reuse-values --wait \
 ```
 "#;
 
-/// Fills a folder with the programs and the scripts of both jobs for commits. Returns the commands
-/// that tell a story where those files are.
+/// Fills a folder with a release and the scripts of both jobs for commits. Returns the command that
+/// tells a story where those files are.
 pub(super) fn serve_jobs(served: &Path) -> Result<String> {
     for name in ["github-commits", "github-image"] {
         fs::write(served.join(name), Job::read(name)?.script)?;
     }
-    Ok(format!(
-        "```console\n$ served={}\n$ variables=(BELAY_VERSION={} BELAY_ARCHIVE_SHA256={} PLUGIN_ARCHIVE_SHA256={})\n```\n",
-        served.display(),
-        Job::read("github-commits")?.variables["BELAY_VERSION"],
-        serve_script(served, "belay")?,
-        serve_script(served, "kubectl-release")?,
-    ))
+    serve_release(served)?;
+    Ok(format!("```console\n$ served={}\n```\n", served.display()))
 }
 
 /// A cluster with Belay, and a folder that serves the programs and the scripts of both jobs.
@@ -242,20 +232,18 @@ async fn the_jobs_cope_with_people_and_with_the_rest_of_the_chart(
     #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
-    let stories = ["people", "group", "autoscaler", "whole-chart", "image"];
+    let stories = ["people", "group", "autoscaler", "whole-chart", "image", "inputs"];
     let played = stream::iter(stories).map(|name| pipelines.play(name));
     played.buffer_unordered(Load::of_this_machine().tests).try_collect::<()>().await?;
 
     pipelines.play("no-operator").await
 }
 
-#[rstest]
 #[tokio::test]
-async fn copies_of_earlier_jobs_keep_working(
-    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
-) -> Result<()> {
-    let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
-    try_join_all(["two-steps", "own-undo"].map(|name| pipelines.play(name))).await.map(drop)
+async fn needs_keda_the_jobs_account_can_deploy_a_scaledobject() -> Result<()> {
+    let pipelines = Pipelines::start(Major::Four, &[]).await?;
+    Keda::apply_crds(pipelines.bed.cluster).await?;
+    pipelines.play("scaledobject").await
 }
 
 #[rstest]
@@ -265,7 +253,7 @@ async fn exhaustive_the_mutating_guard_lets_both_jobs_pass(
     #[values("helmGuard=deny", "helmGuard=keep")] guard: &str,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &[guard]).await?;
-    let stories = ["people", "autoscaler", "image", "two-steps"];
+    let stories = ["people", "autoscaler", "image"];
     try_join_all(stories.map(|name| pipelines.play(name))).await.map(drop)
 }
 
@@ -322,7 +310,7 @@ async fn the_scheduled_job_keeps_one_pull_request_open_while_git_is_behind() -> 
     Bed::installed().await?.play_with("job", INSTALL, Major::Four, "").await?;
     let folder = tempfile::tempdir()?;
     let runner = folder.path();
-    let checksum = serve_archive(runner, "kubectl-release")?;
+    let checksum = serve_release(runner)?;
     fs::write(runner.join("gh"), GH)?;
     fs::set_permissions(runner.join("gh"), fs::Permissions::from_mode(0o755))?;
 

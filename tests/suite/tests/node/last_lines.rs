@@ -5,13 +5,13 @@ use std::{fs, os::unix::fs::symlink, process::Output};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_suite::{guide::session::top, helms, programs::beside_test};
+use belay_suite::{guide::workflow, helms, programs::beside_test};
 use belay_testkit::{
     cluster::real_node::{REGISTRY, RealNode},
     github::NewRelease,
     wait,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::process::Command;
 
 use crate::{
@@ -80,10 +80,9 @@ struct Job<'n> {
 
 impl<'n> Job<'n> {
     fn prepare(node: &'n RealNode, namespace: &'n str) -> Result<Self> {
-        let workflow = fs::read_to_string(top("docs/examples/ci/github-commits.yaml"))?;
-        let workflow: Value = serde_yaml::from_str(&workflow)?;
-        let steps = workflow["jobs"]["deploy"]["steps"].as_array().context("no steps")?;
-        let script = steps.last().and_then(|step| step["run"].as_str()).context("no script")?;
+        let example = workflow::read_example("github-commits")?;
+        let steps = example["jobs"]["deploy"]["steps"].as_array().context("no steps")?;
+        let script = workflow::script_of_steps(&json!([steps.last()]))?;
 
         let container = json!({
             "name": "app",
@@ -113,20 +112,21 @@ impl<'n> Job<'n> {
         fs::create_dir_all(file("chart/templates"))?;
         fs::write(file("chart/Chart.yaml"), "apiVersion: v2\nname: web\nversion: 1.0.0\n")?;
         fs::write(file("chart/templates/web.yaml"), serde_yaml::to_string(&deployment)?)?;
-        fs::write(file("values.yaml"), "{}")?;
         symlink(node.cluster.components().binary(Binary::Helm4)?, file("helm"))?;
         symlink(node.cluster.components().binary(Binary::Kubectl)?, file("kubectl"))?;
         symlink(beside_test("kubectl-release")?, file("kubectl-release"))?;
         symlink(helms::belay()?, file("belay"))?;
-        Ok(Self { node, namespace, checkout, script: script.to_owned() })
+        Ok(Self { node, namespace, checkout, script })
     }
 
     async fn run(&self, tag: &str, timeout: &str) -> Result<Output> {
-        let script = self.script.replace("--atomic", &format!("--atomic --timeout={timeout}"));
         let checkout = self.checkout.path();
         let mut shell = Command::new("bash");
-        shell.env_clear().current_dir(checkout).args(["-ec", &script]);
-        shell.envs([("RELEASE", "web"), ("TARGET", "web"), ("NAMESPACE", self.namespace)]);
+        shell.env_clear().current_dir(checkout).args(["-ec", &self.script]);
+        shell.env("WITH_NAMESPACE", self.namespace);
+        shell.env("WITH_HELM_ARGS", format!("--timeout={timeout}"));
+        shell.env("GITHUB_RUN_ATTEMPT", "1").env("RUNNER_TEMP", checkout);
+        shell.envs([("GITHUB_ENV", "/dev/null"), ("GITHUB_PATH", "/dev/null")]);
         shell.env("TAG", tag).env("HOME", checkout);
         shell.env("PATH", format!("{}:/usr/bin:/bin", checkout.display()));
         shell.env("HELM_PLUGINS", helms::plugins(&self.node.cluster).await?);

@@ -18,12 +18,12 @@ use crate::{
 /// Startup takes up to 10 s on a busy machine. This deadline only catches hangs.
 pub(super) const START: Duration = Duration::from_mins(2);
 
-/// The controllers that workloads, Helm's hooks and admission policies need.
+/// The controllers that workloads, Helm's hooks, admission policies and CI's accounts need.
 const CONTROLLERS: &str = "deployment-controller,replicaset-controller,\
     garbage-collector-controller,namespace-controller,serviceaccount-controller,\
     horizontal-pod-autoscaler-controller,validatingadmissionpolicy-status-controller,\
     statefulset-controller,daemonset-controller,job-controller,resourcequota-controller,\
-    node-lifecycle-controller,clusterrole-aggregation-controller";
+    node-lifecycle-controller,clusterrole-aggregation-controller,serviceaccount-token-controller";
 
 pub(super) struct ControlPlane {
     pub(super) access: Access,

@@ -28,7 +28,10 @@ pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     lint(cargo, Binary::Lychee, lychee, &checks::pages(cargo.root())?)?;
 
     lint(cargo, Binary::Shellcheck, "--format=gcc", &checks::scripts(cargo.root())?)?;
-    lint(cargo, Binary::Actionlint, "-oneline", &checks::workflows(cargo.root())?)?;
+
+    // actionlint does not know `queue` yet, which GitHub has added to `concurrency`.
+    let actionlint = r#"-oneline -ignore unexpected.key."queue".for."concurrency""#;
+    lint(cargo, Binary::Actionlint, actionlint, &checks::workflows(cargo.root())?)?;
 
     // `--all-targets` leaves out the test executables that have `test = false`.
     for targets in ["--all-targets", "--test=*"] {

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::{
     cargo::{Cargo, Profile},
-    chart_crds,
+    chart_crds, version,
 };
 
 /// Everything in this folder is generated, except for [`RULES`].
@@ -53,7 +53,7 @@ pub(crate) fn run(cargo: &Cargo, mode: Mode) -> Result<ExitCode> {
     wanted.extend(written_by_hand(&cargo.root().join(FOLDER))?);
     wanted.insert(INDEX.to_owned(), index(&wanted));
 
-    let mut stale = Vec::new();
+    let mut stale = version::update(cargo.root(), mode)?;
     for (folder, files) in [(FOLDER, wanted), (CHART, templates)] {
         let names = stale_files(&cargo.root().join(folder), &files)?;
         if mode == Mode::Write {

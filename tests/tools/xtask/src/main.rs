@@ -10,6 +10,7 @@ mod fuzz;
 mod generate;
 mod soak;
 mod test;
+mod version;
 
 use std::{
     path::{Path, PathBuf},
@@ -48,7 +49,7 @@ enum Task {
     Check,
     /// Checks the dependencies for security advisories. Needs the network.
     Advisories,
-    /// Type-checks the command-line programs for macOS and Windows, and lints the workflows.
+    /// Type-checks the command-line programs for macOS and Windows.
     Cross,
     /// The archiver of `cross`.
     #[command(hide = true)]

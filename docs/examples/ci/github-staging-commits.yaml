@@ -1,0 +1,80 @@
+# A workflow for GitHub Actions that deploys each commit's chart and image to staging, and then to production.
+# Both environments need belay.dev/mode: manual, and the account in rights.yaml. docs/guide/staging.md explains it.
+# Write Belay's repository in place of OWNER/belay.
+name: Deploy the commit
+on:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+jobs:
+  staging:
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: read
+      packages: write
+    # The next commit must not replace this one while your tests run.
+    concurrency: staging
+    outputs:
+      tag: ${{ steps.image.outputs.version }}
+    steps:
+    - uses: actions/checkout@v5
+    # These four steps build the image. Yours can differ, but must have pushed it when they end.
+    - uses: docker/login-action@v4
+      with:
+        registry: ghcr.io
+        username: ${{ github.actor }}
+        password: ${{ github.token }}
+    - uses: docker/metadata-action@v6
+      id: image
+      with:
+        images: ghcr.io/${{ github.repository }}
+        # This makes a tag such as sha-37ac90e.
+        tags: type=sha
+    - name: Look for the image of an earlier attempt
+      # A second build would give the same tag another digest.
+      id: earlier
+      if: github.run_attempt != '1'
+      env:
+        IMAGE: ${{ steps.image.outputs.tags }}
+      run: if docker buildx imagetools inspect "$IMAGE"; then echo built=true >> "$GITHUB_OUTPUT"; fi
+    - uses: docker/build-push-action@v7
+      if: steps.earlier.outputs.built != 'true'
+      with:
+        context: .
+        push: true
+        tags: ${{ steps.image.outputs.tags }}
+    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+      with:
+        kubeconfig: ${{ secrets.STAGING_KUBECONFIG }}
+    - uses: OWNER/belay/plugins/actions/deploy@v0.9.0
+      with:
+        # The name of the Deployment. In a group, any member will do.
+        target: web
+        namespace: shop-staging
+        tag: ${{ steps.image.outputs.version }}
+        release: web
+        chart: ./chart
+        helm-args: --values values.yaml --values values-staging.yaml
+    # Add the steps that test staging here.
+
+  # This job is separate, so that it can wait for a reviewer while staging moves on.
+  production:
+    needs: staging
+    runs-on: ubuntu-24.04
+    # You can give this environment required reviewers in the repository's settings.
+    environment: production
+    concurrency: production
+    steps:
+    - uses: actions/checkout@v5
+    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+      with:
+        kubeconfig: ${{ secrets.PRODUCTION_KUBECONFIG }}
+    - uses: OWNER/belay/plugins/actions/deploy@v0.9.0
+      with:
+        target: web
+        namespace: shop
+        tag: ${{ needs.staging.outputs.tag }}
+        release: web
+        chart: ./chart
+        helm-args: --values values.yaml --values values-production.yaml

@@ -1,0 +1,39 @@
+name: Deploy with Belay
+description: >-
+  Deploys an image, and waits until it is healthy. With a chart, Helm deploys the chart and the image together, and both
+  are undone if they fail. It must run after actions/checkout and Belay's action setup.
+inputs:
+  target:
+    description: The name of the Deployment, which must have the mode manual. In a group, any member will do.
+    required: true
+  namespace:
+    description: The namespace of the target, and of its Helm release.
+    required: true
+  tag:
+    description: The tag of the image, which must have been pushed.
+    required: true
+  release:
+    description: The name of the Helm release. Set it together with chart.
+  chart:
+    description: The chart, as Helm takes it. Without one, Belay rolls out only the image.
+  tag-key:
+    description: The key of the image's tag in the chart's values.
+    default: image.tag
+  helm-args:
+    description: >-
+      Further arguments for helm upgrade, such as --values values.yaml. Quotes work as in a shell, but nothing is
+      expanded.
+runs:
+  using: composite
+  steps:
+  - shell: bash
+    # The inputs are passed as variables, so that the shell never takes one for a command.
+    env:
+      INPUT_TARGET: ${{ inputs.target }}
+      INPUT_NAMESPACE: ${{ inputs.namespace }}
+      INPUT_TAG: ${{ inputs.tag }}
+      INPUT_RELEASE: ${{ inputs.release }}
+      INPUT_CHART: ${{ inputs.chart }}
+      INPUT_TAG_KEY: ${{ inputs.tag-key }}
+      INPUT_HELM_ARGS: ${{ inputs.helm-args }}
+    run: bash "$GITHUB_ACTION_PATH/deploy.sh"
