@@ -1,8 +1,6 @@
 //! The guide's commands, with nothing but the packages.
 
-use std::fs;
-
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_dist::{Platform, VERSION};
 use belay_suite::{
     guide::page::{Page, Step},
@@ -28,14 +26,10 @@ async fn a_new_user_installs_everything(
     let cluster = Cluster::start(Options::server_alone()).await?;
     let home = Home::new(&cluster, major)?;
 
-    // The guide's first file has Belay's values, and the commands after it install the chart.
     let page = Page::read(&guide()?, major)?;
-    let mut steps = page.steps.iter().skip_while(|step| step.command().is_some());
-    let Some(Step::File { name, text }) = steps.next() else { bail!("the guide shows no file") };
-    fs::write(home.path().join(name), text)?;
-    let commands: Vec<_> = steps.map_while(Step::command).collect();
+    let install = page.steps.iter().find_map(Step::command).context("the guide has no command")?;
     // No pod starts in this cluster.
-    let install = commands.join("\n").replace(" --wait", "");
+    let install = install.replace(" --wait", "");
 
     let unpack = documented("sha256sum")?;
     let said = home.run(packages, &format!("{unpack}cd\n{install}")).await?;

@@ -9,3 +9,4 @@ mod install;
 mod names;
 mod packed;
 mod push;
+mod release;

@@ -70,6 +70,21 @@ async fn a_failed_push_leaves_no_tag_and_no_file(
 }
 
 #[tokio::test]
+async fn a_chart_never_replaces_the_image() -> Result<()> {
+    let programs = programs()?;
+    let out = programs.path().join("out");
+    let registry = World::shared().await?.registry.host();
+    let mut packer = packer(programs.path(), &out, &format!("{registry}/clash/belay"))?;
+
+    let said = String::from_utf8(packer.arg("--for-release").output().await?.stderr)?;
+
+    ensure!(said.contains("the chart belay would replace the image") && !out.exists(), "{said}");
+    let tag = reqwest::get(format!("http://{registry}/v2/clash/belay/manifests/{VERSION}")).await?;
+    assert_eq!(tag.status(), StatusCode::NOT_FOUND);
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_layout_is_the_pushed_image_and_both_have_the_other_architecture() -> Result<()> {
     let programs = programs()?;
     let out = tempfile::tempdir()?;
