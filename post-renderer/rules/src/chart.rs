@@ -176,7 +176,7 @@ impl ChartWorkload {
     }
 
     /// Whether only a person or a CI job can start a minor version, which may need a migration.
-    pub(crate) fn leaves_migrations_to_a_person(&self) -> bool {
+    pub fn leaves_migrations_to_a_person(&self) -> bool {
         let approval = self.setting(AnnotationKey::Approval).and_then(|text| text.parse().ok());
         matches!(approval, Some(Approval::Minor | Approval::All))
             || self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL)
@@ -301,6 +301,20 @@ impl<'a> Chart<'a> {
         [workload].into_iter().chain(others)
     }
 
+    /// Names the hooks that Belay's updates would skip: those with an image that the workload or
+    /// its group follows, unless they have a migration or skip hooks on purpose.
+    pub fn skipped_hooks(self, workload: &'a ChartWorkload) -> Vec<String> {
+        if self.migration(workload).is_some() || self.skips_hooks(workload) {
+            return Vec::new();
+        }
+
+        let followed: Vec<_> = self.members(workload).flat_map(ChartWorkload::followed).collect();
+        let hooks = self.upgrade_hooks().filter(|hook| {
+            followed.iter().any(|container| hook.runs_a_version_of(&container.image))
+        });
+        hooks.map(ChartWorkload::short_name).collect()
+    }
+
     pub(crate) fn upgrade_hooks(self) -> impl Iterator<Item = &'a ChartWorkload> {
         self.workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades)
     }
@@ -318,7 +332,7 @@ impl<'a> Chart<'a> {
     }
 
     /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
-    pub(crate) fn how_to_deploy_with_helm(self, workload: &ChartWorkload) -> String {
+    pub fn how_to_deploy_with_helm(self, workload: &ChartWorkload) -> String {
         let applier = self.applier.name();
         let option = self.applier.accept_option(None);
 

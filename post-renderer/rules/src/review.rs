@@ -1,8 +1,8 @@
 //! Finds what will not work in a chart's settings. `belay` prints each hint when it first applies,
 //! and `kubectl release doctor` prints all of them.
 //!
-//! People act on the first message that they read. So Helm's log gets only one message for each
-//! application, and that message has everything that the application needs.
+//! People act on the first message that they read. So each message is about one problem and has its
+//! whole fix, and the worst problem comes first.
 //!
 //! An application is a followed workload together with the parts of the chart that must run the
 //! same version. If the upgrade gives one of those parts another version, that is called a skew.
@@ -31,18 +31,19 @@ use super::{
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
+    refusal::Refusal,
 };
 
-/// What a hint is about.
+/// What a hint is about, with the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    InvalidSetting,
-    /// The kind needs a value of Belay's chart, or is never followed.
-    Kind,
     /// The settings reach the image of another product, such as a database.
     OtherProduct,
     /// Belay's updates do not run a hook that has the followed image.
     SkippedHook,
+    InvalidSetting,
+    /// Belay never follows this kind.
+    Kind,
     /// Workloads of one version are not in a group.
     Ungrouped,
     /// A followed pod has another container of that version.
@@ -90,7 +91,11 @@ impl Hint {
 
     /// Whether its fix makes the parts of an application run one version.
     fn ends_a_skew(&self) -> bool {
-        matches!(self.topic, Topic::Ungrouped | Topic::LeftOut | Topic::OutOfReach | Topic::Kind)
+        matches!(self.topic, Topic::Ungrouped | Topic::LeftOut | Topic::OutOfReach)
+    }
+
+    fn to_advice(&self) -> Advice {
+        Advice { is_harmful: false, sentence: Refusal::from(self.clone()).to_string() }
     }
 }
 
@@ -109,33 +114,6 @@ pub fn describe_kind_limit(kind: &str) -> Option<String> {
 struct Review<'a> {
     hints: Vec<Hint>,
     applications: Vec<Application<'a>>,
-}
-
-/// The messages for Helm's log, by the main workload of their application.
-#[derive(Default)]
-struct Messages {
-    by_main_workload: BTreeMap<String, Advice>,
-}
-
-impl Messages {
-    /// Starts the application's message, or appends to it.
-    fn add(&mut self, main_workload: &str, advice: Advice) {
-        let Some(message) = self.by_main_workload.get_mut(main_workload) else {
-            self.by_main_workload.insert(main_workload.to_owned(), advice);
-            return;
-        };
-        message.is_harmful |= advice.is_harmful;
-        message.sentence = format!("{}. {}", message.sentence, advice.sentence);
-    }
-
-    fn add_hint(&mut self, main_workload: &str, text: &str) {
-        let sentence = if self.by_main_workload.contains_key(main_workload) {
-            capitalized(text)
-        } else {
-            format!("{main_workload}: {text}")
-        };
-        self.add(main_workload, Advice { is_harmful: false, sentence });
-    }
 }
 
 impl<'a> Chart<'a> {
@@ -165,10 +143,9 @@ impl<'a> Chart<'a> {
         Review { hints, applications }
     }
 
-    /// Builds the messages for Helm's log, one for each application. A message starts with the
-    /// `overrides`, names the parts that run another version than `kept`, and ends with the hints
-    /// that did not yet apply to the `earlier` revision. `earlier` is called only if there are
-    /// hints.
+    /// Builds the messages for Helm's log: the `overrides`, the parts that run another version than
+    /// `kept`, and the hints that did not yet apply to the `earlier` revision. `earlier` is called
+    /// only if there are hints.
     pub fn build_advice(
         self,
         kept: &[KeptImage],
@@ -182,53 +159,50 @@ impl<'a> Chart<'a> {
             Chart { workloads: &earlier(), ..self }.find_hints()
         };
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
-        // Once the operator has updated every part, `kinds` is known to be right.
-        for application in applications.iter().filter(|found| found.is_all_updated(kept)) {
-            let main_workload = application.main_workload.to_string();
-            hints.retain(|hint| hint.topic != Topic::Kind || hint.workload != main_workload);
-        }
+        hints.sort_by_key(|hint| hint.topic);
 
-        let mut messages = Messages::default();
+        let mut messages = Vec::new();
         let mut overridden = BTreeSet::new();
         for Override { image, warning, is_harmful, .. } in overrides {
             let application =
                 applications.iter().find(|application| application.workload_of(image).is_some());
-            let main_workload = match application {
-                Some(application) => application.main_workload.to_string(),
-                None => image.workload_name(),
-            };
-            messages.add(&main_workload, Advice { is_harmful, sentence: warning });
-            overridden.insert(main_workload);
+            overridden.extend(application.map(|application| application.main_workload.to_string()));
+            messages.push(Advice { is_harmful, sentence: warning });
         }
 
-        let mut skewed = BTreeSet::new();
-        for application in &applications {
-            if let Some(skew) = skew::describe(application, kept) {
-                let main_workload = application.main_workload.to_string();
-                messages.add(&main_workload, skew);
-                skewed.insert(main_workload);
-            }
-        }
+        let mut skews: BTreeMap<_, _> = applications
+            .iter()
+            .filter_map(|found| {
+                Some((found.main_workload.to_string(), skew::describe(found, kept)?))
+            })
+            .collect();
+        let skewed: BTreeSet<_> = skews.keys().cloned().collect();
 
         for hint in &hints {
-            let Hint { workload, problem, fix, .. } = hint;
-            let fixes_skew = skewed.contains(workload) && hint.ends_a_skew();
-            if fixes_skew && hint.topic == Topic::OutOfReach && overridden.contains(workload) {
-                // Helm has given those parts the chart's version, and the override says how the
-                // rest gets there. A second step would contradict it.
+            let fixes_skew = skewed.contains(&hint.workload) && hint.ends_a_skew();
+            if !fixes_skew {
+                if !known_causes.contains(&hint.cause()) {
+                    messages.push(hint.to_advice());
+                }
                 continue;
             }
 
-            if fixes_skew && hint.topic != Topic::Kind {
-                // The message about the skew has already described the problem. It does not name
-                // the limit on a kind, and the fix for that makes no sense without it.
-                messages.add_hint(workload, fix);
-            } else if fixes_skew || !known_causes.contains(&hint.cause()) {
-                let full_stop = if problem.ends_with('?') { "" } else { "." };
-                messages.add_hint(workload, &format!("{problem}{full_stop} {fix}"));
+            // A skew describes the problem of the first hint that ends it.
+            let skew = skews.remove(&hint.workload);
+            if hint.topic == Topic::OutOfReach && overridden.contains(&hint.workload) {
+                // Helm has given those parts the chart's version, and the override says how the
+                // rest gets there. A second step would contradict it.
+                messages.extend(skew);
+            } else {
+                messages
+                    .push(skew.map_or_else(|| hint.to_advice(), |skew| skew.with_fix(&hint.fix)));
             }
         }
-        messages.by_main_workload.into_values().collect()
+
+        // The chart's settings are right for these, and `belay` cannot see the operator's.
+        let fix = "`kubectl release doctor` checks whether the operator follows them";
+        messages.extend(skews.into_values().map(|skew| skew.with_fix(fix)));
+        messages
     }
 
     fn missing_repo_hint(self, workload: &ChartWorkload) -> Option<Hint> {
@@ -378,15 +352,10 @@ impl<'a> Chart<'a> {
         Some(Hint { is_refused, ..Hint::new(Topic::OtherProduct, workload, problem, fix) })
     }
 
-    /// Finds the hooks that Belay's updates would skip. Returns `None` if no hook has an image that
-    /// the workload or its group follows, if they have a migration, or if they skip hooks.
+    /// Describes the hooks that Belay's updates would skip, if there are any.
     pub fn skipped_hook_hint(self, workload: &'a ChartWorkload) -> Option<Hint> {
-        let followed: Vec<_> = self.members(workload).flat_map(ChartWorkload::followed).collect();
-        let hooks = self.upgrade_hooks().filter(|hook| {
-            followed.iter().any(|container| hook.runs_a_version_of(&container.image))
-        });
-        let hooks: Vec<_> = hooks.map(ChartWorkload::short_name).collect();
-        if hooks.is_empty() || self.migration(workload).is_some() || self.skips_hooks(workload) {
+        let hooks = self.skipped_hooks(workload);
+        if hooks.is_empty() {
             return None;
         }
 
@@ -405,16 +374,6 @@ impl<'a> Chart<'a> {
         );
         Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
     }
-}
-
-/// Starts a sentence with a capital, unless it starts with the key of an annotation.
-fn capitalized(text: &str) -> String {
-    let mut text = text.to_owned();
-    let is_key = text.split(' ').next().is_some_and(|word| word.contains('/'));
-    if !is_key && let Some(first) = text.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    text
 }
 
 fn followed_image(workload: &ChartWorkload) -> Option<ImageRef> {
@@ -477,7 +436,7 @@ mod tests {
         "Deployment web @repo=acme/till stats=stats:1.0 app=:4.0 init:copy=:4.0",
         &[(Topic::InvalidSetting, "`belay.dev/container: app,init:copy`")],
     )]
-    #[case::needs_a_value("StatefulSet web FOLLOW app=:4.0", &[(Topic::Kind, "`kinds` lists StatefulSet")])]
+    #[case::only_the_operator_knows_its_kinds("StatefulSet web FOLLOW app=:4.0", &[])]
     #[case::never("ScaledJob web FOLLOW app=:4.0", &[(Topic::Kind, "does not follow ScaledJobs")])]
     #[case::a_database(
         "Deployment web FOLLOW app=:4.0; StatefulSet db FOLLOW db=postgres:17",
@@ -504,7 +463,7 @@ mod tests {
     )]
     #[case::followed_apart("Deployment web FOLLOW app=:4.0; Deployment worker FOLLOW app=:4.0", &[(Topic::Ungrouped, "Deployment worker")])]
     #[case::a_group("Deployment web FOLLOW @group=g app=:4.0; Deployment worker FOLLOW @group=g app=:4.0", &[])]
-    #[case::a_worker_of_another_kind("Deployment web FOLLOW app=:4.0; StatefulSet queue app=:4.0", &[(Topic::Ungrouped, "`kinds` lists StatefulSet")])]
+    #[case::a_worker_of_another_kind("Deployment web FOLLOW app=:4.0; StatefulSet queue app=:4.0", &[(Topic::Ungrouped, "StatefulSet queue")])]
     #[case::another_image_of_the_product("Deployment web FOLLOW app=:4.0; Deployment jobs app=r.example/till-jobs:4.0", &[(Topic::Ungrouped, "Deployment jobs")])]
     #[case::in_the_same_pod("Deployment web FOLLOW app=:4.0 ctl=r.example/ctl:4.0", &[(Topic::LeftOut, "to web: `belay.dev/container: app,ctl`")])]
     #[case::in_an_argument("Deployment web FOLLOW app=:4.0 --image=r.example/agent:4.0", &[(Topic::OutOfReach, "r.example/agent in an argument of Deployment web")])]
@@ -588,7 +547,7 @@ mod tests {
          init:copy=r.example/assets:4.0",
         2
     )]
-    fn following_the_one_message_fixes_every_setting(#[case] chart: &str, #[case] followed: usize) {
+    fn following_one_message_fixes_every_setting(#[case] chart: &str, #[case] followed: usize) {
         let mut workloads = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let chart = Chart {
@@ -597,9 +556,8 @@ mod tests {
             release: Some("till"),
             applier: Applier::Helm,
         };
-        let [advice] = &chart.build_advice(&[], Vec::new(), Vec::new)[..] else {
-            panic!("not one message")
-        };
+        let messages = chart.build_advice(&[], Vec::new(), Vec::new);
+        let (advice, worse) = messages.split_last().unwrap();
 
         paste(&advice.sentence, &mut workloads);
 
@@ -610,10 +568,8 @@ mod tests {
             applier: Applier::Helm,
         }
         .find_hints();
-        let was_mentioned =
-            |hint: &Hint| advice.sentence.contains(hint.problem.split(", and ").next().unwrap());
-        assert!(hints.iter().all(was_mentioned), "{}\n{hints:#?}", advice.sentence);
-        assert!(hints.iter().all(|hint| matches!(hint.topic, Topic::Kind | Topic::SkippedHook)));
+        assert_eq!(hints.len(), worse.len(), "{messages:#?}\n{hints:#?}");
+        assert!(hints.iter().all(|hint| hint.topic == Topic::SkippedHook));
         assert_eq!(workloads.iter().flat_map(ChartWorkload::followed).count(), followed);
         let members = workloads.iter().filter(|workload| workload.runs == Runs::Always);
         let settings = members.map(|member| {

@@ -141,7 +141,7 @@ pub fn main() -> ExitCode {
     watchdog.stop();
 
     if let Err(error) = result {
-        context.reporter.fail(report, error.to_string());
+        context.reporter.fail(report, &error.lines());
         return Exit::Failed.into();
     }
 
@@ -164,13 +164,18 @@ fn print_usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> E
         return if error.print().is_ok() { Exit::Done } else { Exit::Failed };
     }
 
+    // A person reads the output, so no program can mistake it for manifests.
+    if !under_helm && io::stdout().is_terminal() {
+        return if error.print().is_ok() { Exit::Usage } else { Exit::Failed };
+    }
+
     let text = error.to_string();
     let first_paragraph = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
     let why = first_paragraph.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
 
     let reporter =
         Reporter::new(Reporting::from_rejected_arguments(env::args_os()), under_helm, helm_id);
-    let failure = reporter.fail_without_stderr(&Report::new(), why);
+    let failure = reporter.fail_without_stderr(&Report::new(), &[why]);
     if failure.has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
 }
 

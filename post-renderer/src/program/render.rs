@@ -76,14 +76,13 @@ fn run_steps<'i>(
 
     // The report has the same words in every run. In a pipe, the rules are asked once more for the
     // messages that a user of kubectl gets to see.
-    let has_messages = checked.is_err() || !report.warnings.is_empty() || !report.hints.is_empty();
+    let has_messages = checked.is_err() || !report.problems.lines().is_empty();
     if report.applier == Applier::Kubectl && has_messages {
         let mut run = Run::new(context, manifest, &observed, &revisions);
         run.settings.applier = Applier::Kubectl;
         let mut reworded = after_reading;
         decide_edit_and_check(&run, manifest, &reader, &related, &mut reworded)?;
-        report.warnings = reworded.warnings;
-        report.hints = reworded.hints;
+        report.problems_for_kubectl = Some(reworded.problems);
     }
 
     let CheckedOutput { decisions, output, avoided } = checked?;
@@ -120,10 +119,11 @@ fn decide_edit_and_check<'a, 'i>(
 }
 
 fn refuse_if_strict(context: &Context, report: &Report) -> Result<(), RunError> {
-    if !context.cli.strict || report.warnings.is_empty() {
+    let warnings = &report.shown_problems().warnings;
+    if !context.cli.strict || warnings.is_empty() {
         return Ok(());
     }
-    Err(RunError::Strict(report.warnings.clone()))
+    Err(RunError::Strict(warnings.clone()))
 }
 
 /// Rejects `--offline` and `--live` if Helm installs or upgrades, since it then needs the current

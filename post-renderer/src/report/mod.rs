@@ -4,6 +4,7 @@
 
 pub mod file;
 mod pipe;
+mod problems;
 mod text;
 
 use belay_render_rules::{Applier, FieldDecision, ImageDecision, review::skew::Advice};
@@ -11,6 +12,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+pub(crate) use self::problems::Level;
+pub use self::problems::Problems;
 use crate::locate::Sourced;
 
 /// The report of one run, as `--report json` prints it.
@@ -21,7 +24,7 @@ pub struct Report {
     pub version: &'static str,
     /// Whether the manifests were written, or would have been without `--explain`.
     pub succeeded: bool,
-    /// Why the run failed, and what to do.
+    /// Why the run failed, and what to do. Each reason has a line of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The size of the input.
@@ -52,12 +55,12 @@ pub struct Report {
     pub skipped_migrations: Vec<SkippedMigration>,
     /// Warnings and other notes.
     pub notes: Vec<String>,
-    /// The notes that are warnings, for Helm's standard error.
+    /// The notes that also go to Helm's standard error.
     #[serde(skip)]
-    pub warnings: Vec<String>,
-    /// The notes that also go to Helm's standard error, but that `--strict` does not refuse.
+    pub problems: Problems,
+    /// In a pipe, the same problems in words for a user of kubectl.
     #[serde(skip)]
-    pub hints: Vec<String>,
+    pub problems_for_kubectl: Option<Problems>,
     /// Whose user reads standard error.
     #[serde(skip)]
     pub applier: Applier,
@@ -194,8 +197,8 @@ impl Report {
             fields: Vec::new(),
             skipped_migrations: Vec::new(),
             notes: Vec::new(),
-            warnings: Vec::new(),
-            hints: Vec::new(),
+            problems: Problems::default(),
+            problems_for_kubectl: None,
             applier: Applier::Helm,
         }
     }
@@ -203,9 +206,9 @@ impl Report {
     /// Adds warnings of a harm, each only once. People see them, and `--strict` refuses the run.
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
         for warning in warnings {
-            if !self.warnings.contains(&warning) {
+            if !self.problems.warnings.contains(&warning) {
                 self.notes.push(warning.clone());
-                self.warnings.push(warning);
+                self.problems.warnings.push(warning);
             }
         }
     }
@@ -213,9 +216,9 @@ impl Report {
     /// Adds notes that people must see, but that report no harm by this run.
     pub fn hint(&mut self, hints: impl IntoIterator<Item = String>) {
         for hint in hints {
-            if !self.hints.contains(&hint) {
+            if !self.problems.hints.contains(&hint) {
                 self.notes.push(hint.clone());
-                self.hints.push(hint);
+                self.problems.hints.push(hint);
             }
         }
     }
@@ -227,6 +230,11 @@ impl Report {
         } else {
             self.hint([sentence]);
         }
+    }
+
+    /// The problems in the words that the user gets to see.
+    pub fn shown_problems(&self) -> &Problems {
+        self.problems_for_kubectl.as_ref().unwrap_or(&self.problems)
     }
 
     /// Formats only where the run looked, and how Helm applies.

@@ -7,9 +7,8 @@ use crate::report::{FieldLine, Line, Report, Word};
 pub(super) fn format_summary(report: &Report) -> String {
     let images = report.decisions.iter().filter_map(describe_image);
     let fields = report.fields.iter().filter_map(describe_field);
-    let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}"));
 
-    let lines = images.chain(fields).chain(warnings).chain(report.hints.iter().cloned());
+    let lines = images.chain(fields).chain(report.shown_problems().lines());
     lines.map(|line| ["belay: ", &one_line(&line), "\n"].concat()).collect()
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use belay_render_rules::one_line;
 
-use crate::report::{Fact, Report};
+use crate::report::{Fact, Level, Report};
 
 pub(super) fn format_report(report: &Report) -> String {
     let mut text = String::new();
@@ -32,8 +32,12 @@ pub(super) fn format_report(report: &Report) -> String {
     for field in &report.fields {
         line(&field.sentence);
     }
-    for note in &report.notes {
-        line(&format!("note: {note}"));
+
+    let mut notes: Vec<_> =
+        report.notes.iter().map(|note| (report.problems.level_of(note), note)).collect();
+    notes.sort_by_key(|(level, _)| *level);
+    for (level, note) in notes {
+        line(&level.mark(note));
     }
 
     if report.succeeded && report.decisions.is_empty() && report.fields.is_empty() {
@@ -42,8 +46,8 @@ pub(super) fn format_report(report: &Report) -> String {
             _ => "nothing to decide",
         });
     }
-    if let Some(error) = &report.error {
-        line(&format!("error: {error}"));
+    for error in report.error.iter().flat_map(|error| error.lines()) {
+        line(&Level::Error.mark(error));
     }
     text
 }
@@ -83,6 +87,16 @@ mod tests {
              note: two\u{fffd}lines\n\
              error: it failed\n"
         );
+    }
+
+    #[test]
+    fn each_note_is_marked_and_the_worst_comes_first() {
+        let mut report = Report { notes: vec!["a".to_owned()], ..Report::new() };
+        report.hint(["b".to_owned()]);
+        report.warn(["c".to_owned()]);
+
+        assert_eq!(report.to_text(), "warning: c\nhint: b\nnote: a\n");
+        assert_eq!(report.problems.lines(), ["warning: c", "hint: b"]);
     }
 
     #[test]

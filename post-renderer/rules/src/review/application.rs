@@ -15,7 +15,7 @@ use belay_workload::{
     version::Version,
 };
 
-use super::{Hint, Topic, describe_kind_limit, followed_image};
+use super::{Hint, Topic, followed_image};
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
@@ -103,10 +103,6 @@ impl<'a> Application<'a> {
     /// Returns the hints for everything that the application needs.
     pub(crate) fn find_hints(&self) -> Vec<Hint> {
         let mut hints = Vec::from_iter(self.ungrouped_hint().or_else(|| self.left_out_hint()));
-        // The hint about a missing group already names the limits of the kinds.
-        if hints.iter().all(|hint| hint.topic != Topic::Ungrouped) {
-            hints.extend(self.kinds_hint());
-        }
         hints.extend(self.out_of_reach_hint());
 
         let mut members = self.updatable_parts().map(|part| part.workload);
@@ -168,9 +164,7 @@ impl<'a> Application<'a> {
             self.chart.applier.source(),
             names.join(", ")
         );
-        let mut fixes = vec![self.how_to_add(&self.group_settings())];
-        fixes.extend(self.kind_limits());
-        let hint = self.hint(Topic::Ungrouped, problem, fixes.join(". "));
+        let hint = self.hint(Topic::Ungrouped, problem, self.how_to_add(&self.group_settings()));
         Some(Hint { is_note: outsiders.iter().all(|part| self.is_guessed_part(part)), ..hint })
     }
 
@@ -196,31 +190,6 @@ impl<'a> Application<'a> {
         // This is only a note, because the operator itself reports a container of the followed
         // image that it leaves behind.
         Some(Hint { is_note: true, ..self.hint(Topic::LeftOut, problem, self.how_to_add(&[])) })
-    }
-
-    /// Says what the operator needs in order to follow the parts that are not Deployments.
-    fn kind_limits(&self) -> Vec<String> {
-        let kinds: BTreeSet<_> =
-            self.updatable_parts().map(|part| part.workload.kind.as_str()).collect();
-        kinds.into_iter().filter_map(describe_kind_limit).collect()
-    }
-
-    fn kinds_hint(&self) -> Option<Hint> {
-        let limits = self.kind_limits();
-        if limits.is_empty() {
-            return None;
-        }
-
-        // `belay` does not read the operator's values, so the value may be right already.
-        let fix = "`kubectl release doctor` tells you if it does not";
-        Some(self.hint(Topic::Kind, limits.join(", and "), fix.to_owned()))
-    }
-
-    /// Whether the operator has updated every part that it can, and so follows all their kinds.
-    pub(super) fn is_all_updated(&self, kept: &[KeptImage]) -> bool {
-        self.updatable_parts().all(|part| {
-            kept.iter().any(|image| image.target.is_some() && part.workload.has_kept_image(image))
-        })
     }
 
     /// The images that only Helm can change.

@@ -93,7 +93,6 @@ mod tests {
         Applier,
         chart::{Runs, tests::workloads},
         history::ChartChange,
-        review::skew::Advice,
     };
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
@@ -112,7 +111,7 @@ mod tests {
     #[case::an_argument(
         "Deployment api @repo=acme/till @group=g app=r.example/api:4.5; \
          Deployment web @repo=acme/till @group=g app=:4.5 --image=r.example/runner:4.5",
-        "in its group. Deployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
+        "in its group\nDeployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
     )]
     fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
         let settings = Settings::default();
@@ -140,9 +139,9 @@ mod tests {
         let overrides = chart.find_overrides(&kept, |_| &waiting, &settings);
         let advice = chart.build_advice(&kept, overrides, || workloads.clone());
 
-        let [Advice { sentence: line, is_harmful: true }] = &advice[..] else {
-            panic!("{advice:#?}")
-        };
+        assert!(advice[0].is_harmful && advice[1..].iter().all(|other| !other.is_harmful));
+        let lines: Vec<_> = advice.into_iter().map(|advice| advice.sentence).collect();
+        let line = lines.join("\n");
         assert!(line.contains(words), "{line}");
         assert_ne!(line.contains("release approve"), line.contains("--accept-image"), "{line}");
         assert!(!line.contains("release deploy"), "{line}");

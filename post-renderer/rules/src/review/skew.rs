@@ -24,6 +24,12 @@ pub struct Advice {
     pub sentence: String,
 }
 
+impl Advice {
+    pub(super) fn with_fix(self, fix: &str) -> Self {
+        Self { sentence: format!("{}. {fix}", self.sentence), ..self }
+    }
+}
+
 /// A container or an argument that has an image of the application.
 struct ImageUse<'a> {
     /// What the message calls it.
@@ -221,7 +227,7 @@ mod tests {
     )]
     #[case::a_member_of_another_kind(
         "Deployment web FOLLOW @group=g app=:4.0; StatefulSet queue FOLLOW @group=g run=:4.0",
-        Some(("`kinds` lists StatefulSet", false)),
+        Some(("StatefulSet queue gets 4.0. `kubectl release doctor`", false)),
     )]
     #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("ScaledJob batch gets 4.0. If the versions must match", false)))]
     #[case::another_image_ahead("Deployment web FOLLOW app=:4.5; Deployment jobs run=r.example/jobs:4.5", Some(("Deployment jobs gets 4.5", false)))]

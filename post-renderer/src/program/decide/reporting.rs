@@ -76,7 +76,7 @@ impl Decisions<'_> {
                 if let ImageDecision::Pass { warning: Some(warning) } = &verdict.decision
                     && !verdict.is_accepted
                 {
-                    report.warnings.push(match run.settings.applier {
+                    report.problems.warnings.push(match run.settings.applier {
                         Applier::Helm => verdict.sentence.clone(),
                         Applier::Kubectl => {
                             format!("{workload}: {}: {warning}", container.full_name())
@@ -142,8 +142,8 @@ fn warn_about_options(run: &Run<'_>, report: &mut Report) {
         // With `--live` there is no such doubt, because the workloads come from a file.
         let warning = match settings.applier {
             Applier::Helm => format!(
-                "warning: {missing} was not found, and no Helm is visible to confirm the place; \
-                 unless this is a first install, this may be the wrong namespace or cluster"
+                "{missing} was not found, and no Helm is visible to confirm the place; unless \
+                 this is a first install, this may be the wrong namespace or cluster"
             ),
             Applier::Kubectl => format!(
                 "{missing} was not found; unless this is its first apply, this may be the wrong \

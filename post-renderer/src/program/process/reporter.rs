@@ -15,7 +15,7 @@ use crate::{
         cli::{Format, Reporting},
         process::{alert, output},
     },
-    report::{Report, file},
+    report::{Level, Report, file},
 };
 
 /// Tells the user how the run ended. Clones share the progress, so any thread can report a failure.
@@ -33,7 +33,7 @@ pub(crate) struct Reporter {
 
 /// A failure that has been reported everywhere but on this process's standard error.
 pub(crate) struct ReportedFailure {
-    /// The error, followed by the path of the report.
+    /// The lines of the error, followed by the path of the report.
     error: String,
     /// Whether the error is on Helm's standard error.
     pub(crate) has_reached_helm: bool,
@@ -70,7 +70,7 @@ impl Reporter {
             default_hook(info);
             let location = info.location().map(|line| format!(" at {line}")).unwrap_or_default();
             let why = format!("an internal error{location}; please report it as a bug");
-            reporter.fail(reporter.progress(), why);
+            reporter.fail(reporter.progress(), &[why]);
         }));
     }
 
@@ -78,7 +78,7 @@ impl Reporter {
     pub(crate) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
-        self.alert(&[&report.warnings[..], &report.hints].concat());
+        self.alert(&report.shown_problems().lines());
         match report.applier {
             Applier::Helm => text,
             Applier::Kubectl => report.to_summary(),
@@ -87,18 +87,15 @@ impl Reporter {
 
     /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
     /// visibly.
-    pub(crate) fn fail(&self, report: Report, why: String) {
-        let ReportedFailure { error, has_reached_helm } = self.fail_without_stderr(&report, why);
+    pub(crate) fn fail(&self, report: Report, reasons: &[String]) {
+        let ReportedFailure { error, has_reached_helm } =
+            self.fail_without_stderr(&report, reasons);
+        let lines = format!("belay: {}\n", mark_errors(&error).join("\nbelay: "));
         let text = match self.format {
             // Helm 3 prints our standard error too, and would repeat the error.
             Format::Text if has_reached_helm => report.into_settings_text(),
-            Format::Text if report.applier == Applier::Kubectl => {
-                format!("belay: {}\n", one_line(&error))
-            }
-            Format::Text => {
-                let report = Report { succeeded: false, ..report };
-                format!("{}belay: {}\n", report.to_text(), one_line(&error))
-            }
+            Format::Text if report.applier == Applier::Kubectl => lines,
+            Format::Text => Report { succeeded: false, ..report }.to_text() + &lines,
             Format::Json => Report { succeeded: false, error: Some(error), ..report }.to_json(),
         };
         // There is nowhere left to report that this failed.
@@ -106,17 +103,22 @@ impl Reporter {
     }
 
     /// Reports a failure everywhere but on this process's standard error.
-    pub(crate) fn fail_without_stderr(&self, report: &Report, why: String) -> ReportedFailure {
+    pub(crate) fn fail_without_stderr(
+        &self,
+        report: &Report,
+        reasons: &[String],
+    ) -> ReportedFailure {
         if self.writes_manifests {
             output::write_failure();
         }
 
+        let why = reasons.iter().map(|reason| one_line(reason)).collect::<Vec<_>>().join("\n");
         let failed = Report { succeeded: false, error: Some(why.clone()), ..report.clone() };
         let error = match self.save(&self.format(&failed)) {
-            Some(path) => why + &format!("; report: {}", path.display()),
+            Some(path) => why + &format!("; report: {}", one_line(&path.to_string_lossy())),
             None => why + "; no report could be kept",
         };
-        let has_reached_helm = self.alert(std::slice::from_ref(&error));
+        let has_reached_helm = self.alert(&mark_errors(&error));
         ReportedFailure { error, has_reached_helm }
     }
 
@@ -138,6 +140,10 @@ impl Reporter {
     fn alert(&self, lines: &[String]) -> bool {
         !self.quiet && alert::show(self.helm_id, lines)
     }
+}
+
+fn mark_errors(error: &str) -> Vec<String> {
+    error.lines().map(|line| Level::Error.mark(line)).collect()
 }
 
 #[cfg(test)]

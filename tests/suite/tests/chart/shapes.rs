@@ -1,6 +1,6 @@
 //! Charts that give one image to several places, with the real operator.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use belay_api::target::Gate;
 use belay_suite::operator::support::{gated, release, target};
 use rstest::rstest;
@@ -21,8 +21,9 @@ impl Story {
     /// Returns `belay`'s refusal of an upgrade.
     async fn is_refused(&self, flags: &str) -> Result<String> {
         let ended = self.helm(&format!("upgrade web CHART BELAY --reuse-values {flags}")).await?;
-        let refusal = ended.stderr.lines().find(|line| line.contains("belay has refused"));
-        refusal.map(str::to_owned).with_context(|| format!("{ended:?}"))
+        ensure!(ended.stderr.contains("belay has refused"), "{ended:?}");
+        let lines = ended.stderr.lines().filter(|line| line.starts_with("belay: error: "));
+        Ok(lines.collect::<Vec<_>>().join("\n"))
     }
 
     /// Waits until an object's containers have these tags, init containers first.
@@ -182,10 +183,11 @@ async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) ->
     publish("1.0.0").await?;
 
     let advice = story.upgrade(&format!("{STRICT} --set=product=true")).await?;
-    ensure!(advice.lines().count() == 1, "{advice}");
-    ensure!(advice.contains("lists StatefulSet") && advice.contains("/runner in an argument"));
+    let [ungrouped, argument] = advice.lines().collect::<Vec<_>>()[..] else { bail!("{advice}") };
+    ensure!(ungrouped.starts_with("belay: hint: ") && !advice.contains("kinds"), "{advice}");
+    ensure!(argument.contains("/runner in an argument"), "{advice}");
     let values = tempfile::NamedTempFile::new()?;
-    std::fs::write(&values, pasted_values(&advice)?.to_string())?;
+    std::fs::write(&values, pasted_values(ungrouped)?.to_string())?;
     let advice = story.upgrade(&format!("{STRICT} --values={}", values.path().display())).await?;
     ensure!(!advice.contains("add these annotations"), "{advice}");
     all_run("1.0.0").await?;
@@ -198,7 +200,7 @@ async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) ->
     gated(&story.bed, "web", "1.1.0", Gate::Approval).await?;
     gated(&story.bed, "files", "1.1.0", Gate::Approval).await?;
     let advice = story.is_refused("--set=tag=1.1.0").await?;
-    ensure!(!advice.contains("Also: ") && !advice.contains(ACCEPT), "{advice}");
+    ensure!(advice.lines().count() == 2 && !advice.contains(ACCEPT), "{advice}");
     let command = advice.split('`').find_map(|text| text.strip_prefix("kubectl release "));
     let (command, _place) = command.and_then(|text| text.split_once(" -n ")).context("no step")?;
     story.plugin(&format!("{command} --yes")).await?;

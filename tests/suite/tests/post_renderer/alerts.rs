@@ -22,7 +22,7 @@ use crate::{
     runs::{self, Helm, LIVE, WEB_MANIFEST},
 };
 
-const WARNING: &str = "belay: --keep-owner has no effect without --fields all\n";
+const WARNING: &str = "belay: warning: --keep-owner has no effect without --fields all\n";
 
 /// A shell with Helm's name. It takes the command `template` for a script, which runs `belay` with
 /// an option that has no effect.

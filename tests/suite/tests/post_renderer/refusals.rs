@@ -1,5 +1,10 @@
 //! What belay refuses on purpose. Each refusal says why, and what to do instead.
 
+use std::{
+    io::{BufRead as _, BufReader},
+    process::Stdio,
+};
+
 use anyhow::Result;
 use belay_post_renderer::program::FAILURE_LINE;
 use belay_testkit::{Cluster, objects::Workload, terminal::Pair};
@@ -267,6 +272,31 @@ async fn a_record_that_may_not_be_read_is_no_error_but_told(
     let report = ended.report();
     assert!(report.contains("apply: unknown (from: ") && report.contains(why), "{report}");
     assert_eq!(server.heads().len(), if storage == "secrets" { 2 } else { 1 });
+    Ok(())
+}
+
+#[tokio::test]
+async fn in_a_terminal_a_wrong_argument_gets_only_the_usual_message() -> Result<()> {
+    let terminal = Pair::open(24, 80)?;
+
+    let mut command = Command::new(belay()?);
+    command.env_clear().arg("version").stdin(terminal.stream()?);
+    let running = command.stdout(terminal.stream()?).stderr(Stdio::piped()).spawn()?;
+    let ended = running.wait_with_output().await?;
+
+    assert_eq!(ended.status.code(), Some(2));
+    assert!(String::from_utf8(ended.stderr)?.starts_with("error: unexpected argument 'version'"));
+    Command::new("echo").arg("end").stdout(terminal.stream()?).status().await?;
+    let mut line = String::new();
+    BufReader::new(terminal.person).read_line(&mut line)?;
+    assert_eq!(line.trim(), "end");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_help_begins_with_how_to_use_it() -> Result<()> {
+    let help = Command::new(belay()?).arg("--help").output().await?.stdout;
+    assert!(help.starts_with(b"Usage: helm upgrade "), "{}", String::from_utf8_lossy(&help));
     Ok(())
 }
 

@@ -241,16 +241,15 @@ impl Ended {
         if self.is_captured {
             assert_eq!(String::from_utf8_lossy(&self.stdout), FAILURE_LINE, "{}", self.stderr);
         }
-        let last = self.stderr.lines().last().unwrap_or_default();
-        let (error, path) = last
-            .strip_prefix("belay: ")
-            .and_then(|last| last.rsplit_once("; report: "))
-            .unwrap_or_else(|| panic!("no error with the place of a report: {last}"));
+        let shown = errors(&self.stderr, "belay: error: ");
+        let (error, path) = shown
+            .rsplit_once("; report: ")
+            .unwrap_or_else(|| panic!("no error with the place of a report: {}", self.stderr));
         for word in words {
             assert!(error.contains(word), "{word:?} is not in: {error}");
         }
         let report = report(Path::new(path));
-        assert_eq!(report.lines().last(), Some(format!("error: {error}").as_str()));
+        assert_eq!(errors(&report, "error: "), error);
         error.to_owned()
     }
 
@@ -263,6 +262,13 @@ impl Ended {
     pub(crate) fn home(&self) -> &Path {
         self.home.path()
     }
+}
+
+/// The lines at the end of a text that start with this mark, without the mark.
+fn errors(text: &str, mark: &str) -> String {
+    let mut lines: Vec<_> = text.lines().rev().map_while(|line| line.strip_prefix(mark)).collect();
+    lines.reverse();
+    lines.join("\n")
 }
 
 /// Reads a report, and asserts that nobody else can.
@@ -325,15 +331,15 @@ impl Helm {
     pub(crate) fn refused(&self, ended: &Finished, words: &[&str]) {
         assert_eq!(ended.status.code(), Some(1), "{}\n{}", ended.stdout, ended.stderr);
         let report = self.report();
-        let error = report.lines().last().unwrap_or_default();
-        assert!(error.starts_with("error: "), "{report}");
+        let error = errors(&report, "error: ");
+        assert!(!error.is_empty(), "{report}");
         for word in words {
             assert!(error.contains(word), "{word:?} is not in: {error}");
         }
         match self.major {
             Major::Three => {
-                let error = error.trim_start_matches("error: ");
-                assert!(ended.stderr.contains(error), "{error:?} is not in: {}", ended.stderr);
+                let is_shown = error.lines().all(|line| ended.stderr.contains(line));
+                assert!(is_shown, "{error:?} is not in: {}", ended.stderr);
                 let place = helms::report_below(self.state.path());
                 let end = format!("; report: {}", place.display());
                 assert!(ended.stderr.contains(&end), "{end:?} is not in: {}", ended.stderr);

@@ -150,12 +150,12 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
 }
 
 #[rstest]
-#[case::a_failure("--expect-server=https://other", "1.0.0", "belay: use the API server")]
-#[case::a_refused_option("--mode=both", "1.0.0", "belay: invalid value 'both' for '--mode")]
+#[case::a_failure("--expect-server=https://other", "1.0.0", "belay: error: use the API server")]
+#[case::a_refused_option("--mode=both", "1.0.0", "belay: error: invalid value 'both'")]
 #[case::an_ignored_tag(
     "--mode=auto",
     "2.0.0",
-    "belay: Deployment shop/web: the manifest's version 2.0.0 is overridden by the live 1.4.2"
+    "belay: warning: Deployment shop/web: the manifest's version 2.0.0 is overridden by the live 1.4.2"
 )]
 #[case::quiet("--quiet", "2.0.0", "end")]
 #[case::nothing_to_say("--mode=auto", "1.0.0", "end")]

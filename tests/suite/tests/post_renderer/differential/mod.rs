@@ -489,8 +489,12 @@ impl Comparison {
         self.belay.write_chart(&self.chart, "")?;
         let dry_run = self.belay.upgrade("--dry-run=server", self.deployed.server_side).await?;
         let ended = dry_run.run().await?;
-        let refusal = alerts(&ended).into_iter().find(|line| line.contains("belay has refused"));
-        let Some(refusal) = refusal else { return Ok(()) };
+        let mut errors = alerts(&ended);
+        errors.retain(|line| line.starts_with("belay: error: "));
+        let refusal = errors.join("\n");
+        if !refusal.contains("belay has refused") {
+            return Ok(());
+        }
 
         for (name, (kind, chart)) in self.chart.clone() {
             if !refusal.contains(&format!("/{name}: ")) {

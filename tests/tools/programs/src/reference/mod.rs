@@ -41,7 +41,11 @@ fn post_renderer() -> Result<String> {
     let mut command = belay_post_renderer::program::cli::Cli::command();
     command.build();
     let mut page = heading(1, command.get_name());
+    writeln!(page, "```text\n{}\n```\n", command.render_usage())?;
     page.push_str(&about(&command));
+    if let Some(writes) = command.get_after_long_help() {
+        writeln!(page, "{writes}\n")?;
+    }
     writeln!(
         page,
         "An option overrides its variable. See also [the guide](../guide/helm.md), \
