@@ -75,14 +75,14 @@ k in ['kyverno.io/verify-images', 'kyverno.io/verify-images-scoped', 'kyverno.io
 {{- end -}}
 
 {{/*
-CEL: a message that names the changed `keys`, and the command that adds them to the `list` of allowMutations. Without keys it
-is empty, and the API server shows the fixed message. The operator recognises the words before the command.
+CEL: a message that names the changed `keys`, and the whole `list` of allowMutations with them. Without keys it is empty, and
+the API server shows the fixed message. The operator recognises the words around the list.
 */}}
 {{- define "belay.refusal" -}}
 {{- $allowed := get (.root.Values.admissionPolicy.allowMutations | default dict) .list | default list -}}
-{{- $command := printf "helm upgrade %s \"${CHART:?set it to the chart of Belay}\" -n %s --reset-then-reuse-values" .root.Release.Name .root.Release.Namespace -}}
-{{- $set := printf "; to allow that: %s --set 'admissionPolicy.allowMutations.%s={%s" $command .list (join "," (append $allowed "")) -}}
-[{{ .keys }}].map(keys, keys == '' ? '' : {{ printf "%s, but a mutating webhook seems to change " .rule | toJson }} + keys.replace(',', ', ') + {{ toJson $set }} + keys + "}'")[0]
+{{- $before := printf "; to allow that, merge `admissionPolicy: {allowMutations: {%s: [\"%s" .list (join "\", \"" (append $allowed "")) -}}
+{{- $after := printf "\"]}}` into belay.yaml, and upgrade the Helm release %s" .root.Release.Name -}}
+[{{ .keys }}].map(keys, keys == '' ? '' : {{ printf "%s, but a mutating webhook seems to change " .rule | toJson }} + keys.replace(',', ', ') + {{ toJson $before }} + keys.replace(',', '", "') + {{ toJson $after }})[0]
 {{- end -}}
 
 {{/* A validation: the map at `of` is unchanged, except at `allowed` keys. */}}

@@ -19,7 +19,9 @@ pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
     failure::{UNDO_CHANGE, advice_for_change, cause_in_reason, failure, failure_sentence, remedy},
-    own_chart::{CHART, RESTORE_ROLES, SAVE_VALUES},
+    own_chart::{
+        CHART, OwnValues, RESTORE_ROLES, VALUES_FILE, upgrade_command, upgrade_command_with_file,
+    },
     placeholders::{Holder, JobName, Placeholders, PodName, in_namespace},
     pods::step_for_pods,
     steps::{Adviser, Retry, Steps, is_block, stuck_candidate},

@@ -10,7 +10,7 @@ use belay_api::{
     shell::{ClusterFlags, quote},
 };
 
-use super::{SAVE_VALUES, ShownStep, Suggestion};
+use super::{ShownStep, Suggestion};
 
 /// The names that replace the placeholders in next steps. A name is `None` if it is unknown or does
 /// not exist.
@@ -97,10 +97,7 @@ impl Placeholders<'_> {
             }
             Suggestion::Listed { step, .. } => step.template().to_owned(),
             Suggestion::Kubectl(command) => format!("{command}{kubectl_flags}"),
-            Suggestion::Helm(command) | Suggestion::SetValue(command) => {
-                format!("{command}{helm_flags}")
-            }
-            Suggestion::SaveValues => SAVE_VALUES.to_owned(),
+            Suggestion::Helm(command) => format!("{command}{helm_flags}"),
             Suggestion::Warning(sentence) => sentence.clone(),
         })
     }

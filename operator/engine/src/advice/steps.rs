@@ -68,7 +68,7 @@ impl Adviser<'_> {
             self.status.candidates.first().and_then(|next| Some((next.known_gate()?, &next.tag)));
 
         Some(match (self.stall(), waiting) {
-            (Some(StalledReason::ApplyRefused), _) => Suggestion::SetValue(command),
+            (Some(StalledReason::ApplyRefused), _) => Suggestion::Helm(command),
             // These two must pass the same checks as any other step that starts a version.
             (Some(StalledReason::Withdrawn), Some((Gate::Approval | Gate::Window, tag))) => {
                 Suggestion::for_version(NextStep::ApproveNow, tag)

@@ -2,8 +2,6 @@
 
 use belay_api::NextStep;
 
-use super::SAVE_VALUES;
-
 /// What Belay suggests to a person. [`Placeholders::show`](super::Placeholders::show) turns it into
 /// text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,10 +12,6 @@ pub enum Suggestion {
     Kubectl(String),
     /// The same for Helm.
     Helm(String),
-    /// A command of Helm that sets one of Belay's own values.
-    SetValue(String),
-    /// The reminder that follows such a command.
-    SaveValues,
     /// A sentence that a person must read before the step that follows it.
     Warning(String),
 }
@@ -35,14 +29,9 @@ impl Suggestion {
     pub fn is_command(&self) -> bool {
         match self {
             Self::Listed { step, .. } => step.is_command(),
-            Self::Kubectl(_) | Self::Helm(_) | Self::SetValue(_) => true,
-            Self::SaveValues | Self::Warning(_) => false,
+            Self::Kubectl(_) | Self::Helm(_) => true,
+            Self::Warning(_) => false,
         }
-    }
-
-    /// The sentence that must follow it, if it sets one of Belay's values.
-    pub fn reminder(&self) -> Option<&'static str> {
-        matches!(self, Self::SetValue(_)).then_some(SAVE_VALUES)
     }
 
     /// Whether it runs `status`, which does not help somebody who is looking at the status.

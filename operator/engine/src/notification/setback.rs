@@ -10,7 +10,7 @@ use std::{
 
 use belay_api::target::StalledReason;
 
-use super::{Event, EventKind, Outlook, Situation, chat::Turn};
+use super::{Event, EventKind, Outlook, chat::Turn};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -187,7 +187,7 @@ impl Setback {
 
         // A stall repeats the failure's cause, but does not say what serves.
         if let Some(failure) = self.untold.take() {
-            event.situation = Situation { reminder: event.situation.reminder, ..failure.situation };
+            event.situation = failure.situation;
         }
         self.stage = Stage::Stuck;
         self.untold = Some(event);

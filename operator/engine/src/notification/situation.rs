@@ -35,8 +35,6 @@ pub struct Situation {
     pub remark: Option<String>,
     /// Whether the container that keeps restarting ends with the code 0, which is no crash.
     pub exits_with_0: bool,
-    /// A sentence that must follow the event's command.
-    pub reminder: Option<&'static str>,
 }
 
 /// What becomes of a blocked version. In a group, the greatest of its members' values holds.

@@ -9,7 +9,7 @@ use belay_api::{Duration, NamedValue as _, target::Gate};
 use jiff::Timestamp;
 
 use super::{Event, EventKind, Outlook, chat::Turn};
-use crate::{commits, text};
+use crate::support::{commits, text};
 
 /// The longest value that is shown. It is longer than any command that an event suggests.
 const MAX_FIELD: usize = 1_000;
@@ -67,7 +67,6 @@ impl Line {
             Some(advice) => format!("Next: {advice}. Details: {command}"),
             None => format!("Next: {command}"),
         });
-        sentences.extend(event.situation.reminder.map(str::to_owned));
         Self { text: sentences.join(". "), release_notes: event.release_notes.clone() }
     }
 

@@ -1,6 +1,9 @@
 //! Updates to newer releases.
 
-use belay_api::{annotations::AnnotationKey, gates::WaitReason, target::Gate};
+use belay_api::{
+    annotations::AnnotationKey,
+    target::{Gate, WaitReason},
+};
 use belay_engine::{
     advice::{Adviser, Placeholders},
     observed::{Accuracy, Fact, RefusalCause, SourceAnswer},
@@ -39,7 +42,7 @@ fn a_release_is_recorded_then_applied_then_judged() {
         .collect();
     // The three `judge` writes record the start of the activation, the success and the verdict.
     assert_eq!(kinds, ["create", "intend", "apply", "end", "judge", "judge", "judge"]);
-    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Healthy));
+    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::release::Verdict::Healthy));
     let previous = case.release_mut("v1.1.0").status.clone().unwrap().previous_release.unwrap();
     assert_eq!(previous.release_ref.name, name_of("v1.0.0"));
 }
@@ -57,7 +60,7 @@ fn all_containers_move_in_one_apply() {
         intent.images.iter().map(|intended| intended.container.to_string()).collect();
     assert_eq!(moved, ["app", "worker"]);
     assert!(intent.images.iter().all(|intended| intended.image == image("1.1.0")));
-    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Healthy));
+    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::release::Verdict::Healthy));
 }
 
 #[test]
@@ -282,15 +285,20 @@ fn a_version_that_admission_denies_holds_no_lower_one_back(
 
 const OWN_POLICY: &str = "deployments.apps \"web\" is forbidden: ValidatingAdmissionPolicy \
                           'belay.belay-operator.images' with binding 'b' denied request: edited";
-const ALLOW_EDIT: &str = "helm upgrade ops \"${CHART:?set it to the chart of Belay}\" -n belay \
-                          --reset-then-reuse-values --set \
-                          'admissionPolicy.allowMutations.labels={mesh.example/,tier}'";
+const ALLOW_EDIT: &str = "to allow that, merge `admissionPolicy: {allowMutations: {labels: \
+                          [\"mesh.example/\", \"tier\"]}}` into belay.yaml";
+const UPGRADE: &str = "helm upgrade ops \"${CHART:?set it to the chart of Belay}\" -n belay \
+                       --reset-then-reuse-values -f belay.yaml";
+
+fn own_refusal() -> String {
+    format!("{OWN_POLICY}; {ALLOW_EDIT}, and upgrade the Helm release ops")
+}
 
 /// Each case replaces a part of the refusal that the chart's policy writes.
 #[rstest]
 #[case::own_policy("", "", true)]
-#[case::more_options(" --reset", " --post-renderer=./run --reset", true)]
-#[case::clipped("}'", "…", false)]
+#[case::more_options("release ops", "release ops --post-renderer=./run", false)]
+#[case::clipped("release ops", "release o…", false)]
 #[case::another_policy("belay.belay-operator.images", "owners", false)]
 #[case::a_longer_name("operator.images", "operator.images.copy", false)]
 #[case::quoted_by_a_policy(
@@ -303,9 +311,9 @@ const ALLOW_EDIT: &str = "helm upgrade ops \"${CHART:?set it to the chart of Bel
     "admission webhook \"w\" denied the request: deployments.apps",
     false
 )]
-#[case::no_release("upgrade ops", "upgrade $(date)", false)]
-#[case::no_key("tier", "tier}'; date; echo '{", false)]
-#[case::no_list("labels=", "labels=a,image.tag=", false)]
+#[case::no_release("release ops", "release $(date)", false)]
+#[case::no_key("tier", "tier\"], image: [\"a", false)]
+#[case::no_list("labels: ", "image: a, labels: ", false)]
 fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
     #[case] from: &str,
     #[case] to: &str,
@@ -313,13 +321,14 @@ fn only_the_charts_policy_gives_a_next_command_and_belay_builds_it(
 ) {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    let message = format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}").replacen(from, to, 1);
+    let message = own_refusal().replacen(from, to, 1);
     case.refusals = vec![RefusalCause::Denied { message }; 9];
     case.work(700);
 
     assert!(case.message("Stalled").contains("denied request: edited"));
     let next = case.status().conditions.iter().find(|note| note.type_ == "NextCommand").cloned();
-    assert_eq!(next.map(|note| note.message).as_deref(), has_command.then_some(ALLOW_EDIT));
+    assert_eq!(next.map(|note| note.message).as_deref(), has_command.then_some(UPGRADE));
+    assert_eq!(case.message("Stalled").ends_with(ALLOW_EDIT), has_command);
 }
 
 /// The advice for the stall, apart from a command that the plan has worked out.
@@ -345,7 +354,7 @@ const RBAC: &str = "deployments.apps \"web\" is forbidden: User \"system:service
 #[rstest]
 #[case::rbac(RBAC.to_owned(), "upgrade Belay's chart", Some("PermissionMissing"))]
 #[case::quoted_by_a_webhook(format!("admission webhook \"w\" denied: {RBAC}"), "make the image meet", None)]
-#[case::own_policy(format!("{OWN_POLICY}; to allow that: {ALLOW_EDIT}"), "kubectl release why", Some("RefusedByBelay"))]
+#[case::own_policy(own_refusal(), "kubectl release why", Some("RefusedByBelay"))]
 fn the_advice_for_a_refusal_depends_on_who_has_refused(
     #[case] message: String,
     #[case] advice: &str,

@@ -6,7 +6,10 @@ use belay_api::AnnotationPrefix;
 use belay_engine::{judge::pulled_digest, slim::Pod, workload::WorkloadKind};
 use futures::{StreamExt as _, future::join_all, stream};
 use k8s_openapi::api::core::v1 as core;
-use kube::{ResourceExt as _, api::ListParams};
+use kube::{
+    ResourceExt as _,
+    api::{ApiResource, GroupVersionKind, ListParams},
+};
 
 use super::{
     api::{PAGE_SIZE, api_resource, selecting, workload_resource},
@@ -52,6 +55,26 @@ impl Cluster {
             (&left.namespace, &left.name).cmp(&(&right.namespace, &right.name))
         });
         Ok((uses, refusals))
+    }
+
+    /// Returns the name of the ScaledObject that scales each of these workloads, with the workload.
+    /// They are in one namespace. It is an error if KEDA is not installed.
+    pub async fn find_scaled_objects<'u>(
+        &self,
+        members: &[&'u ImageUse],
+    ) -> Result<Vec<(String, &'u ImageUse)>, Error> {
+        let kind = GroupVersionKind::gvk("keda.sh", "v1alpha1", "ScaledObject");
+        let namespace = members.first().map(|member| member.namespace.as_str());
+        let objects = self.list_all(&ApiResource::from_gvk(&kind), namespace).await?;
+
+        let found = objects.iter().filter_map(|object| {
+            let target = &object.data["spec"]["scaleTargetRef"];
+            let kind = target["kind"].as_str().unwrap_or(WorkloadKind::Deployment.as_str());
+            let is_scaled =
+                |member: &&ImageUse| member.kind.as_str() == kind && target["name"] == member.name;
+            Some((object.name_any(), members.iter().copied().find(is_scaled)?))
+        });
+        Ok(found.collect())
     }
 
     /// Lists the pods that belong to none of the workloads, as `NAMESPACE/NAME`.

@@ -5,14 +5,14 @@ use std::path::Path;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use belay_api::AnnotationPrefix;
 use belay_connect::file;
-use k8s_openapi::api::core::v1::Secret;
-use kube::{ResourceExt as _, api::ListParams};
+use k8s_openapi::api::core::v1::{Namespace, Secret};
+use kube::{Api, ResourceExt as _, api::ListParams};
 
 use crate::{
     Cluster,
     facts::{
         outdated::RegistryNeeds,
-        setup::{OperatorDeployment, RoleBinding},
+        setup::{OperatorDeployment, RoleBinding, operator::HOME},
         snapshot::slim::Deployment,
     },
 };
@@ -21,17 +21,25 @@ use crate::{
 pub const AUTHORITY_SECRET: &str = "registry-ca";
 
 pub struct OperatorAccess {
-    pub deployment: Deployment,
+    /// It is absent if the cluster has no operator at all.
+    pub deployment: Option<Deployment>,
     /// Whether it lacks the RoleBinding with which it may read the pods' pull secrets.
     pub lacks_binding: bool,
     /// If it does not trust the registry's authority yet, a name that no Secret beside it has.
     pub new_authority_secret: Option<String>,
-    /// The namespaces in its `writeNamespaces` that are known not to exist.
+    /// The namespaces that are known not to exist, and that must before Helm runs.
     pub gone_namespaces: Vec<String>,
 }
 
+impl OperatorAccess {
+    pub fn operator(&self) -> Option<OperatorDeployment<'_>> {
+        self.deployment.as_ref().map(OperatorDeployment)
+    }
+}
+
 impl Cluster {
-    /// Returns `None` if there is no such operator, or if a part of the answer cannot be read.
+    /// Returns `None` if it is unclear which operator would follow the namespace, or if a part of
+    /// the answer cannot be read.
     pub async fn read_operator_access(
         &self,
         namespace: &str,
@@ -39,6 +47,10 @@ impl Cluster {
         needs: &RegistryNeeds,
     ) -> Option<OperatorAccess> {
         let mut operators = self.list_operators_with_fallback(None).await.ok()?;
+        if operators.is_empty() {
+            return self.read_before_installation(needs).await;
+        }
+
         operators.retain(|deployment| OperatorDeployment(deployment).follows(namespace, prefix));
         let [deployment] = <[Deployment; 1]>::try_from(operators).ok()?;
         let operator = OperatorDeployment(&deployment);
@@ -58,7 +70,28 @@ impl Cluster {
         }
 
         let gone_namespaces = self.find_gone_namespaces(operator).await;
+        let deployment = Some(deployment);
         Some(OperatorAccess { deployment, lacks_binding, new_authority_secret, gone_namespaces })
+    }
+
+    async fn read_before_installation(&self, needs: &RegistryNeeds) -> Option<OperatorAccess> {
+        let mut access = OperatorAccess {
+            deployment: None,
+            lacks_binding: true,
+            new_authority_secret: None,
+            gone_namespaces: Vec::new(),
+        };
+        if needs.authority.is_none() {
+            return Some(access);
+        }
+
+        // The Secret must be there before Helm would create its namespace.
+        access.new_authority_secret = Some(self.find_free_name(HOME).await?);
+        let namespaces = Api::<Namespace>::all(self.client.clone());
+        if self.request("get Belay's namespace", namespaces.get_opt(HOME)).await.ok()?.is_none() {
+            access.gone_namespaces.push(HOME.to_owned());
+        }
+        Some(access)
     }
 
     /// Whether the operator has all certificates of this file, if that can be read.

@@ -123,7 +123,7 @@ impl Cluster {
                 unfollowed.push(UnfollowedWorkload {
                     namespace,
                     name,
-                    fix: problem.command(&self.flags).unwrap_or_default(),
+                    fix: problem.fix(&self.flags).unwrap_or_default(),
                     message: problem.message,
                 });
             }

@@ -32,7 +32,7 @@ async fn another_namespace_learns_and_reaches_nothing() -> Result<()> {
     shop.wait_for_image("web", &format!("{ECR}/shop/web:1.1.0")).await?;
 
     let ecr = |path| format!("{ECR}/{path}");
-    let denied = "is denied without a pull secret; see Belay's value registry.readPullSecrets";
+    let denied = "is denied without a pull secret; see Belay's value registry.pullSecretNamespaces";
     let refused = "is not permitted; Belay's value allowHosts must list a private host, and \
                    registry.allow must be empty or list the repository";
     let images = [

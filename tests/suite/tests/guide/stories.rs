@@ -148,6 +148,19 @@ async fn the_steps_that_outdated_prints_lead_to_updates() -> Result<()> {
     play(&bed, "first-steps", Major::Four).await
 }
 
+#[rstest]
+#[case::helm_4(Major::Four, "whole-release-4")]
+#[case::exhaustive_helm_3(Major::Three, "whole-release-3")]
+#[tokio::test]
+async fn needs_keda_one_list_of_steps_sets_up_a_whole_helm_release(
+    #[case] major: Major,
+    #[case] page: &str,
+) -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let _keda = Keda::start(private.cluster).await?;
+    play(&Bed::with_private_images_of(page, private.cluster).await?, "whole-release", major).await
+}
+
 #[tokio::test]
 async fn the_printed_steps_work_at_a_company() -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;

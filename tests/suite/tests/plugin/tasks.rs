@@ -155,12 +155,12 @@ async fn exhaustive_doctor_leads_to_a_private_registry_and_finds_what_cannot_wor
     gated(&bed, "web", "v1.1.0", Gate::RegistryDenied).await?;
 
     let said = on_call.run("doctor").await?.ended(Exit::Bad)?;
-    let fix = said.lines().find_map(|line| Some(&line[line.find("helm upgrade belay ")?..]));
-    let fixes: Vec<_> = fix.iter().flat_map(|fix| fix.split(" && ")).collect();
-    ensure!(fixes.len() == 2, "{said}");
-    for fix in fixes {
-        admin(&bed, fix).await?;
-    }
+    let fix = said.lines().find_map(|line| line.split_once("fix: merge `"));
+    let steps = fix.and_then(|(_, fix)| fix.split_once("` into belay.yaml, and run: "));
+    let (values, upgrade) = steps.with_context(|| said.clone())?;
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, values)?;
+    admin(&bed, &upgrade.replace("belay.yaml", &file.path().to_string_lossy())).await?;
     operator.restart().await?;
     bed.wait("the missing Secret to be named", || async {
         has(&on_call.run("why web").await?.stdout, &["pull secret pull is missing"])
@@ -181,7 +181,7 @@ async fn exhaustive_doctor_leads_to_a_private_registry_and_finds_what_cannot_wor
     admin(&bed, &format!("{UPGRADE} --set notifications.webhooks[0].secretName=chat")).await?;
     has(
         &on_call.run("doctor").await?.ended(Exit::Bad)?,
-        &["--set migrations.enabled=true", "belay-system/chat for notifications has no valid url"],
+        &["`migrations: {enabled: true}`", "belay-system/chat for notifications has no valid url"],
     )?;
     operator.stop().await?;
     Ok(())

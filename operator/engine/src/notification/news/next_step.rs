@@ -18,7 +18,7 @@ use crate::{
     annotations::ParsedAnnotations,
     breaker,
     history::{History, tag},
-    notification::{Event, EventKind, Situation},
+    notification::{Event, EventKind},
 };
 
 impl<'a> NotifiedTarget<'a> {
@@ -110,11 +110,12 @@ impl<'a> NotifiedTarget<'a> {
         let safe = self.adviser(status).make_safe(steps);
         let Some(first) = safe.next.into_iter().next() else { return event };
 
-        if first.suggestion.approves() && self.may_skip_a_hook() {
+        // An upgrade of Belay's chart needs values, which only the target's status names.
+        let needs_values = matches!(first.suggestion, Suggestion::Helm(_));
+        if needs_values || (first.suggestion.approves() && self.may_skip_a_hook()) {
             Event { next: self.command(NextStep::Why), ..event }
         } else if first.suggestion.is_command() {
-            let situation = Situation { reminder: first.suggestion.reminder(), ..event.situation };
-            Event { next: first.text, situation, ..event }
+            Event { next: first.text, ..event }
         } else {
             Event { advice: Some(first.text), ..event }
         }

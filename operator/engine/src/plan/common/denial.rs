@@ -1,30 +1,37 @@
 //! Turns the API server's refusal of an update into a stall.
 //!
 //! When a mutating webhook edits Belay's update, the chart's admission policy refuses it, and names
-//! the `helm upgrade` that allows the edit. Only the chart knows its release and its values. But
-//! any policy or webhook can put text into a refusal, even text from a tenant's workload, and an
-//! administrator will paste what Belay suggests. So Belay reads only validated names from a refusal
-//! of its own policy, and builds the command itself.
+//! the values that allow the edit. Only the chart knows its release and its values. But any policy
+//! or webhook can put text into a refusal, even text from a tenant's workload, and an administrator
+//! will paste what Belay suggests. So Belay reads only validated names from a refusal of its own
+//! policy, and builds the advice itself.
 
-use belay_api::{names::is_dns1123_subdomain, shell::quote};
+use belay_api::names::is_dns1123_subdomain;
 
-use crate::{advice::CHART, message::Message, plan::findings::Stall, stored::LACKS_PERMISSION};
+use crate::{
+    advice::{OwnValues, upgrade_command_with_file},
+    plan::findings::Stall,
+    support::message::Message,
+};
 
-const PURPOSE: &str = "to allow that";
+/// The words around the list in the message of the chart's policy.
+const BEFORE_LIST: &str = "; to allow that, merge `admissionPolicy: {allowMutations: {";
+const AFTER_LIST: &str = "\"]}}` into belay.yaml, and upgrade the Helm release ";
 /// The lists in the chart's value `admissionPolicy.allowMutations`.
 const MUTATION_LISTS: [&str; 4] = ["annotations", "labels", "podFields", "containerFields"];
 
-/// Describes a refusal, with the command that allows the update if the chart's policy has refused.
+/// Describes a refusal, with the values that allow the update if the chart's policy has refused.
 /// `instance` is the operator's Lease, as `NAMESPACE/NAME`. The chart names its policies after it.
 pub(crate) fn describe(refusal: &str, instance: &str) -> (Stall, Message) {
     if is_from_rbac(refusal) {
-        return (Stall::PermissionMissing, format!("{LACKS_PERMISSION}: {refusal}").into());
+        let message = format!("RBAC does not let the operator update the workload: {refusal}");
+        return (Stall::PermissionMissing, message.into());
     }
 
     let is_own = is_from_own_policy(refusal, instance);
     let stall = if is_own { Stall::RefusedByBelay } else { Stall::ApplyRefused };
     let message = match Allowance::parse(refusal, instance) {
-        Some(allowance) => Message::with_command(allowance.cause, allowance.command()),
+        Some(allowance) => allowance.message(),
         None => format!("the API server refuses the update: {refusal}").into(),
     };
     (stall, message)
@@ -51,8 +58,7 @@ struct Allowance<'a> {
     helm_release: &'a str,
     namespace: &'a str,
     list: &'a str,
-    /// Separated by commas.
-    keys: &'a str,
+    keys: Vec<&'a str>,
 }
 
 impl<'a> Allowance<'a> {
@@ -63,25 +69,25 @@ impl<'a> Allowance<'a> {
             return None;
         }
 
-        let (cause, advice) = refusal.split_once(&format!("; {PURPOSE}: helm upgrade "))?;
-        let (helm_release, options) = advice.split_once(' ')?;
-        let (_, value) = options.split_once(" --set 'admissionPolicy.allowMutations.")?;
-        let (list, keys) = value.strip_suffix("}'")?.split_once("={")?;
+        let (cause, advice) = refusal.split_once(BEFORE_LIST)?;
+        let (value, helm_release) = advice.split_once(AFTER_LIST)?;
+        let (list, keys) = value.split_once(": [\"")?;
+        let keys: Vec<_> = keys.split("\", \"").collect();
 
         let is_valid = is_dns1123_subdomain(helm_release)
             && MUTATION_LISTS.contains(&list)
-            && keys.split(',').all(is_key);
+            && keys.iter().copied().all(is_key);
         is_valid.then_some(Self { cause, helm_release, namespace, list, keys })
     }
 
-    fn command(&self) -> String {
-        let value = format!("admissionPolicy.allowMutations.{}={{{}}}", self.list, self.keys);
-        format!(
-            "helm upgrade {} {CHART} -n {} --reset-then-reuse-values --set {}",
-            quote(self.helm_release),
-            quote(self.namespace),
-            quote(&value),
-        )
+    fn message(self) -> Message {
+        let key = format!("admissionPolicy.allowMutations.{}", self.list);
+        let values = OwnValues::with(&key, self.keys);
+        Message {
+            cause: self.cause.to_owned(),
+            advice: Some(format!("to allow that, {}", values.how_to_merge())),
+            command: Some(upgrade_command_with_file(self.helm_release, self.namespace)),
+        }
     }
 }
 

@@ -7,15 +7,13 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
     annotations::{AnnotationKey, ImageCheck},
-    gates::WaitReason,
-    target::{Gate, Note},
+    target::{Gate, Note, WaitReason},
 };
 use jiff::Timestamp;
 
 use super::Check;
 use crate::{
     annotations::ContainerName,
-    digests::Digests,
     image::ImageRef,
     observed::ImageAnswer,
     plan::{
@@ -28,7 +26,8 @@ use crate::{
         target_view::Target,
     },
     selection::{Candidate, ImageFlaw},
-    time,
+    stored::digests::Digests,
+    support::time,
     version::{TagTemplate, Version},
 };
 
@@ -133,7 +132,8 @@ fn ask_registry(
         }
         Ok(ImageAnswer::Denied { secret: None }) => {
             let message = format!(
-                "{image} is denied without a pull secret; see Belay's value registry.readPullSecrets"
+                "{image} is denied without a pull secret; see Belay's value \
+                 registry.pullSecretNamespaces"
             );
             findings.note(Note::PullSecretMissing, "");
             (Gate::RegistryDenied, message)

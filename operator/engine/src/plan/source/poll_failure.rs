@@ -1,17 +1,15 @@
 //! Reports a source that cannot be read, so that no target looks up to date without a recent list.
 
-use belay_api::{gates::WaitReason, target::Note};
+use belay_api::target::{Note, WaitReason};
 use jiff::Timestamp;
 
 use crate::{
-    legacy,
     observed::SourceAnswer,
     plan::{
         findings::{Findings, Stall},
         target_view::Target,
     },
-    stored::last_read_clause,
-    time,
+    support::time,
 };
 
 /// A poll of the source that did not return a list of versions.
@@ -134,7 +132,7 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     };
 
     let message = match last_read(target) {
-        Some(read) => format!("{cause}{}{read}", last_read_clause(&repo.to_string())),
+        Some(read) => format!("{cause}; {repo} was last read at {read}"),
         None if is_refusal => cause,
         None => format!("{cause}; no list has been read since the operator started"),
     };
@@ -161,14 +159,9 @@ fn last_read(target: &Target<'_>) -> Option<String> {
     }
 
     // The time holds only for the repository that was read.
-    let repo = target.settings.repo.to_string();
-    if let Some(note) = target.stored_conditions.note(Note::SourceLastRead) {
-        let (read_repo, time) = note.message.split_once(' ')?;
-        return (read_repo == repo).then(|| time.to_owned());
-    }
-
-    let unread = target.stored_conditions.note(Note::SourceUnread)?;
-    legacy::last_read(unread.message, &repo).map(str::to_owned)
+    let note = target.stored_conditions.note(Note::SourceLastRead)?;
+    let (repo, time) = note.message.split_once(' ')?;
+    (repo == target.settings.repo.to_string()).then(|| time.to_owned())
 }
 
 fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
@@ -177,7 +170,7 @@ fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> Stri
     if repo.is_registry() && is_anonymous {
         format!(
             "the registry does not {verb} {repo} without a pull secret ({status}); see \
-             registry.readPullSecrets in Belay's values"
+             registry.pullSecretNamespaces in Belay's values"
         )
     } else if repo.is_registry() {
         format!("the registry refuses the credentials for {verb}ing {repo} ({status})")

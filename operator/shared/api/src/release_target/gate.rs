@@ -97,8 +97,8 @@ table! {
             => [Advice("check that the build pushed the image")],
         /// The registry denies access.
         RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits) => [
-            Advice("check the pull secret, Belay's value `registry.readPullSecrets`, and the \
-                    namespace's RoleBinding for it")
+            Advice("check the pull secret, and that Belay's value `registry.pullSecretNamespaces` \
+                    lists the namespace")
         ],
         /// The registry is unreachable, failing or rate-limiting requests.
         RegistryUnavailable = "RegistryUnavailable", (Some(Image), Needed, Waits),

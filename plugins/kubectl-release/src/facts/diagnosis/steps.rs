@@ -4,14 +4,13 @@
 use belay_api::{
     NamedValue as _, NextStep, Release,
     annotations::{AnnotationKey, OnFailure},
-    gates::WaitReason,
     shell::quote,
-    target::{ProgressingReason, StalledReason},
+    target::{ProgressingReason, StalledReason, WaitReason},
 };
 use belay_engine::{
     advice::{
-        Adviser, Retry, ShownStep, Steps, Suggestion, UNDO_CHANGE, in_namespace, is_block,
-        step_for_pods,
+        Adviser, OwnValues, Retry, ShownStep, Steps, Suggestion, UNDO_CHANGE, VALUES_FILE,
+        in_namespace, is_block, step_for_pods,
     },
     history,
     judge::PodCause,
@@ -72,10 +71,14 @@ pub(super) fn find(
 
     let faults = setup.iter().filter(|problem| !problem.is_guess);
     let mut proposed: Vec<_> = faults.flat_map(|problem| problem.fixes.clone()).collect();
-    proposed.extend(adviser.planned_step());
+    let planned = adviser.planned_step();
+    if matches!(planned, Some(Suggestion::Helm(_))) {
+        proposed.push(Suggestion::Warning(format!("change {VALUES_FILE} as the message says")));
+    }
+    proposed.extend(planned);
     // No rollback, approval or release has any effect until the namespace is in the list.
     if evidence.state.is_read_only {
-        proposed.extend(step_to_list_namespace(evidence));
+        proposed.extend(steps_to_list_namespace(evidence).unwrap_or_default());
         let next = evidence.placeholders.show_all(complete_upgrades(proposed, evidence));
         return Steps { next, retry: None };
     }
@@ -137,22 +140,23 @@ fn steps_to_reject_refused(evidence: &Evidence<'_>) -> Vec<Suggestion> {
     vec![Suggestion::Warning(condition), Suggestion::for_version(NextStep::Reject, &candidate.tag)]
 }
 
-fn step_to_list_namespace(evidence: &Evidence<'_>) -> Option<Suggestion> {
+fn steps_to_list_namespace(evidence: &Evidence<'_>) -> Option<Vec<Suggestion>> {
     let operator = operator_of(evidence.snapshot)?;
-    let value = operator.write_namespaces_with(&evidence.snapshot.namespace)?;
-    Some(operator.command_to_upgrade(&[value]))
+    let namespaces = operator.write_namespaces_with(&evidence.snapshot.namespace)?;
+    Some(operator.steps_to_set(&OwnValues::with("writeNamespaces", namespaces)))
 }
 
-/// Adds what must come before and after the steps that upgrade Belay's chart.
-fn complete_upgrades(mut steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec<Suggestion> {
-    create_namespaces_first(&mut steps, evidence.snapshot);
-
+/// Puts an upgrade of Belay's chart after all the values that it applies, and after what it needs.
+fn complete_upgrades(steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec<Suggestion> {
     let mut completed = Vec::new();
     for step in steps {
-        let reminder = step.reminder().map(|_| Suggestion::SaveValues);
+        if matches!(step, Suggestion::Helm(_)) {
+            completed.retain(|earlier| *earlier != step);
+        }
         completed.push(step);
-        completed.extend(reminder);
     }
+
+    create_namespaces_first(&mut completed, evidence.snapshot);
     completed
 }
 

@@ -1,7 +1,6 @@
 //! The result of a check, and its form in JSON and YAML output.
 
 use belay_api::shell::ClusterFlags;
-use belay_engine::advice::Suggestion;
 use belay_render_rules::refusal::Refusal;
 use serde_json::{Value, json};
 
@@ -61,8 +60,6 @@ pub struct Finding {
     pub shared_message: Option<&'static str>,
     /// A suggested fix.
     pub fix: Option<String>,
-    /// The sentence that follows the fix, if that sets one of Belay's values.
-    pub reminder: Option<&'static str>,
     /// The forecast, if the finding is about the next `helm upgrade`.
     pub forecast: Option<Forecast>,
     /// The field that the finding is about, as it appears in JSON and YAML output.
@@ -91,7 +88,6 @@ impl Finding {
             message: message.into(),
             shared_message: None,
             fix: None,
-            reminder: None,
             forecast: None,
             field: None,
             guard: None,
@@ -142,9 +138,8 @@ impl Finding {
         flags: &ClusterFlags,
     ) -> Self {
         let level = if problem.is_guess { Level::Warning } else { Level::Error };
-        let fix = problem.command(flags);
-        let reminder = problem.fixes.iter().find_map(Suggestion::reminder);
-        Self { fix, reminder, ..Self::new(check, level, object, problem.message) }
+        let fix = problem.fix(flags);
+        Self { fix, ..Self::new(check, level, object, problem.message) }
     }
 
     /// Whether the finding is about the field at `path` of this workload.

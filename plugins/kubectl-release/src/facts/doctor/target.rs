@@ -235,12 +235,11 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
     // it, so it cannot stand alone.
     let step = diagnosis.next_steps.iter().find(|step| {
         let mut problems = diagnosis.setup_problems.iter();
-        step.suggestion != Suggestion::SaveValues
-            && problems.all(|problem| !problem.fixes.contains(&step.suggestion))
+        problems.all(|problem| !problem.fixes.contains(&step.suggestion))
     });
     match step {
         Some(step) if !matches!(step.suggestion, Suggestion::Warning(_)) => {
-            Finding { reminder: step.suggestion.reminder(), ..finding.with_fix(&step.text) }
+            finding.with_fix(&step.text)
         }
         _ => finding.with_fix(target.snapshot.command(NextStep::Why)),
     }

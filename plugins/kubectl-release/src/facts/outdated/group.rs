@@ -1,8 +1,8 @@
-//! Chooses the group in which Belay starts to follow a CronJob.
+//! Chooses the group in which Belay starts to follow a CronJob, or the workloads of a Helm release.
 //!
 //! A CronJob has no lasting pods, so it goes back only together with a workload that has some. But a
-//! group whose members differ in their settings gets no updates. So the CronJob joins other
-//! workloads only if it is clear which ones, and then takes their settings.
+//! group whose members differ in their settings gets no updates. So a workload joins followed ones
+//! only if it is clear which ones, and then takes their settings.
 
 use belay_api::annotations::AnnotationKey;
 use belay_engine::{
@@ -19,64 +19,74 @@ const MAX_NAME_CHARS: usize = 58;
 const IMAGE_SETTINGS: [AnnotationKey; 3] =
     [AnnotationKey::TagTemplate, AnnotationKey::Digest, AnnotationKey::ImageCheck];
 
-/// The group for a CronJob that Belay does not follow yet.
+/// The group for workloads that Belay does not follow yet.
 #[derive(Debug)]
 pub enum GroupChoice<'a> {
     Shared(SharedGroup<'a>),
-    /// It keeps the group that it has, or gets one of its own. `relatives` are the other workloads
-    /// of its image's repository.
+    /// Several workloads of a Helm release start together, in the group of this name.
+    Together(String),
+    /// A CronJob keeps the group that it has, or gets one of its own. `relatives` are the other
+    /// workloads of its image's repository.
     Own {
         new_group: Option<String>,
         relatives: Vec<String>,
     },
 }
 
-/// The group of the followed workloads that run the CronJob's image.
+/// The group of the followed workloads that run the same image.
 #[derive(Debug)]
 pub struct SharedGroup<'a> {
     pub name: String,
-    /// The member whose settings the CronJob takes.
+    /// The member whose settings the new ones take.
     pub member: &'a ImageUse,
     /// Whether that member has no group yet, and so needs this one too.
     pub is_new: bool,
-    /// The CronJob's settings, with the group.
+    /// The settings of the new members, with the group.
     pub settings: Vec<(AnnotationKey, String)>,
-    /// The settings that the CronJob must lose, because the member does not have them.
+    /// The settings that they must lose, because the member does not have them.
     pub surplus: Vec<AnnotationKey>,
 }
 
 impl<'a> GroupChoice<'a> {
-    /// `others` are the images of all other workloads. Returns `None` unless `used` belongs to a
-    /// CronJob that Belay could start to follow.
-    pub fn find(used: &ImageUse, others: &'a [ImageUse]) -> Option<Self> {
-        let can_start =
+    /// `members` come from [`Members`](super::Members), and `others` are the images of all
+    /// workloads but the first of them. Returns `None` if they need no group.
+    pub fn find(members: &[&ImageUse], others: &'a [ImageUse]) -> Option<Self> {
+        let used = *members.first()?;
+        let is_new =
             matches!(used.support, Support::NeedsGroup | Support::Possible | Support::Manual);
-        if used.kind != WorkloadKind::CronJob || !can_start {
-            return None;
-        }
-        let image = &used.question.as_ref()?.image;
+        let is_cron_job = used.kind == WorkloadKind::CronJob;
         let others: Vec<_> =
             others.iter().filter(|other| other.namespace == used.namespace).collect();
 
-        let mut relatives = Vec::new();
-        let mut twins = Vec::new();
-        for other in &others {
-            let Some(question) = &other.question else { continue };
-            if question.image.repository() != image.repository() {
-                continue;
-            }
-            relatives.push(other.workload());
-            if other.support == Support::Followed && question.image.tag() == image.tag() {
-                twins.push(*other);
-            }
-        }
-        relatives.dedup();
+        let mut twins = others.clone();
+        twins.retain(|other| other.support == Support::Followed && used.has_tag_of(other));
+        twins.retain(|twin| is_cron_job || used.is_in_release_with(twin));
         twins.dedup_by_key(|twin| twin.workload());
-
-        if let Some(shared) = SharedGroup::find(used, &twins, &others) {
+        if is_new && let Some(shared) = SharedGroup::find(used, &twins, &others) {
             return Some(Self::Shared(shared));
         }
-        let needs_group = group_of(used).is_none();
+
+        if members.len() > 1 && used.support != Support::Followed {
+            let release = used.setup.helm_release.as_deref().unwrap_or(&used.name);
+            let present = members.iter().find_map(|member| member.group()).map(str::to_owned);
+            return Some(Self::Together(present.unwrap_or_else(|| unused_name(release, &others))));
+        }
+        if !is_new || !is_cron_job {
+            return None;
+        }
+
+        let repository = used.question.as_ref()?.image.repository();
+        let is_relative = |other: &&&ImageUse| {
+            other
+                .question
+                .as_ref()
+                .is_some_and(|question| question.image.repository() == repository)
+        };
+        let mut relatives: Vec<_> =
+            others.iter().filter(is_relative).map(|other| other.workload()).collect();
+        relatives.dedup();
+
+        let needs_group = used.group().is_none();
         let new_group =
             needs_group.then(|| unused_name(&format!("cronjob-{}", used.name), &others));
         Some(Self::Own { new_group, relatives })
@@ -84,16 +94,16 @@ impl<'a> GroupChoice<'a> {
 }
 
 impl<'a> SharedGroup<'a> {
-    /// `twins` are the followed workloads with the CronJob's repository and tag.
+    /// `twins` are the followed workloads with the same repository and tag.
     fn find(used: &ImageUse, twins: &[&'a ImageUse], others: &[&ImageUse]) -> Option<Self> {
         // People know the image by the workload that has pods.
         let member = *twins.iter().min_by_key(|twin| twin.kind == WorkloadKind::CronJob)?;
-        let own_group = group_of(used);
+        let own_group = used.group();
 
         // No group is ever overwritten, and no workload joins members that it knows nothing of.
-        let name = match (group_of(member), own_group) {
+        let name = match (member.group(), own_group) {
             (Some(group), _) => {
-                let is_one_group = twins.iter().all(|twin| group_of(twin) == Some(group));
+                let is_one_group = twins.iter().all(|twin| twin.group() == Some(group));
                 let may_join = own_group.is_none_or(|own| own == group);
                 (is_one_group && may_join).then(|| group.to_owned())?
             }
@@ -117,11 +127,11 @@ impl<'a> SharedGroup<'a> {
                 used.setup.setting(*key).is_some() && member.setup.setting(*key).is_none()
             })
             .collect();
-        Some(Self { name, member, is_new: group_of(member).is_none(), settings, surplus })
+        Some(Self { name, member, is_new: member.group().is_none(), settings, surplus })
     }
 }
 
-/// The value of `image` with which Belay picks the right container of the CronJob, if it needs one.
+/// The value of `image` with which Belay picks the right container of `used`, if it needs one.
 fn image_setting(used: &ImageUse, member: &ImageUse) -> Option<String> {
     // A member that lists its containers may follow several repositories, and name another one.
     let lists_containers = member.setup.setting(AnnotationKey::Container).is_some();
@@ -135,15 +145,11 @@ fn image_setting(used: &ImageUse, member: &ImageUse) -> Option<String> {
     (lists_containers || is_ambiguous).then(|| repository.spelled().to_owned())
 }
 
-fn group_of(used: &ImageUse) -> Option<&str> {
-    used.setup.setting(AnnotationKey::Group)
-}
-
 fn is_taken(group: &str, others: &[&ImageUse]) -> bool {
-    others.iter().any(|other| group_of(other) == Some(group))
+    others.iter().any(|other| other.group() == Some(group))
 }
 
-/// A valid name for a new group, made from the name of a workload.
+/// A valid name for a new group, made from the name of a workload or a Helm release.
 fn unused_name(workload: &str, others: &[&ImageUse]) -> String {
     let shortened = format!("{workload:.MAX_NAME_CHARS$}").replace('.', "-");
     let base = shortened.trim_end_matches('-');
@@ -163,16 +169,20 @@ mod tests {
     use rstest::rstest;
     use serde_json::{Map, json};
 
-    use super::*;
+    use super::{super::Members, *};
 
-    /// Parses `KIND NAME IMAGE KEY=VALUE…`. `follow` stands for a source with a range.
+    /// Parses `KIND NAME IMAGE KEY=VALUE…`. `follow` stands for a source with a range, and `helm`
+    /// for the Helm release.
     fn workload(text: &str) -> Vec<ImageUse> {
         let text = text.replace("follow", "repo=oci://r.example/till range=^4");
         let text = text.replace('#', &format!("@sha256:{}", "c".repeat(64)));
         let words: Vec<_> = text.split(' ').collect();
         let settings = words[3..].iter().filter_map(|pair| pair.split_once('='));
-        let annotations: Map<_, _> =
+        let mut annotations: Map<_, _> =
             settings.map(|(key, value)| (format!("belay.dev/{key}"), json!(value))).collect();
+        if words.contains(&"helm") {
+            annotations.insert("meta.helm.sh/release-name".to_owned(), json!("till.eu"));
+        }
 
         let container = json!({ "name": "app", "image": format!("r.example/{}", words[2]) });
         let pod = json!({ "template": { "spec": { "containers": [container] } } });
@@ -189,6 +199,7 @@ mod tests {
 
     fn describe(choice: GroupChoice<'_>) -> String {
         match choice {
+            GroupChoice::Together(name) => format!("together as {name}"),
             GroupChoice::Own { new_group, relatives } => {
                 format!("own {}: {}", new_group.as_deref().unwrap_or("stays"), relatives.join(" "))
             }
@@ -225,14 +236,38 @@ mod tests {
         let cron_job = workload(&format!("CronJob sums till:4.1.0{settings}"));
         let others: Vec<_> = others.iter().flat_map(|text| workload(text)).collect();
 
-        let choice = GroupChoice::find(&cron_job[0], &others).unwrap();
+        let choice = GroupChoice::find(&[&cron_job[0]], &others).unwrap();
 
         assert_eq!(describe(choice), expected);
+    }
+
+    /// The expected text has the members after the Deployment `web`, and their group.
+    #[rstest]
+    #[case::alone(&["Deployment a till:4.1.0", "Deployment b till:4.2.0 helm", "Deployment c other:4.1.0 helm"], " / none")]
+    #[case::a_release(&["Deployment a till:4.1.0# helm", "CronJob b till:4.1.0 helm"], "a b / together as till-eu")]
+    #[case::never_updated(&["DaemonSet a till:4.1.0 helm"], " / none")]
+    #[case::a_migration(&["Deployment a till:4.1.0 helm before=b", "CronJob b till:4.1.0 helm"], "a / together as till-eu")]
+    #[case::two_groups(&["Deployment a till:4.1.0 helm group=g", "Deployment b till:4.1.0 helm group=h"], "a / together as g")]
+    #[case::one_is_followed(&["Deployment a till:4.1.0 helm follow", "CronJob b till:4.1.0 helm"], "b / founds with a: follow group=a")]
+    fn the_workloads_of_a_release_with_one_image_and_tag_start_together(
+        #[case] others: &[&str],
+        #[case] expected: &str,
+    ) {
+        let web = workload("Deployment web till:4.1.0 helm");
+        let others: Vec<_> = others.iter().flat_map(|text| workload(text)).collect();
+
+        let members = Members::find(&web[0], &others).all;
+        let group = GroupChoice::find(&members, &others).map_or("none".to_owned(), describe);
+
+        let names: Vec<_> = members[1..].iter().map(|member| member.name.as_str()).collect();
+        assert_eq!(format!("{} / {group}", names.join(" ")), expected);
     }
 
     #[test]
     fn a_deployment_gets_no_group() {
         let others = workload("Deployment web till:4.1.0 follow");
-        assert!(GroupChoice::find(&workload("Deployment mail till:4.1.0")[0], &others).is_none());
+        assert!(
+            GroupChoice::find(&[&workload("Deployment mail till:4.1.0")[0]], &others).is_none()
+        );
     }
 }

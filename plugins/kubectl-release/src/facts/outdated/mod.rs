@@ -7,6 +7,7 @@ mod advice;
 mod finding;
 mod group;
 mod keel;
+mod members;
 mod needs;
 mod pods;
 mod question;
@@ -17,6 +18,7 @@ pub use self::{
     finding::{Doubts, Finding, Status},
     group::{GroupChoice, SharedGroup},
     keel::KeelPolicy,
+    members::Members,
     needs::RegistryNeeds,
     pods::CheckedWorkloads,
     question::{ImageContent, Question, RepositoryFacts, TagDigests},

@@ -58,6 +58,8 @@ pub struct Setup {
     /// Whether Belay has ever applied an image to it.
     pub is_updated: bool,
     pub keel_policy: Option<KeelPolicy>,
+    /// Whether it is a suspended CronJob.
+    pub is_suspended: bool,
     /// Names the containers that Belay leaves alone if it follows this image.
     pub left_alone: Option<String>,
 }
@@ -147,6 +149,23 @@ impl ImageUse {
         format!("{}/{}", self.kind.singular(), self.name)
     }
 
+    pub fn group(&self) -> Option<&str> {
+        self.setup.setting(AnnotationKey::Group)
+    }
+
+    /// Whether both belong to one Helm release, and are in one namespace.
+    pub(super) fn is_in_release_with(&self, other: &Self) -> bool {
+        self.namespace == other.namespace
+            && self.setup.helm_release.is_some()
+            && self.setup.helm_release == other.setup.helm_release
+    }
+
+    /// Whether both have the same repository and tag, whatever their digests.
+    pub(super) fn has_tag_of(&self, other: &Self) -> bool {
+        let (Some(own), Some(other)) = (&self.question, &other.question) else { return false };
+        own.image.repository() == other.image.repository() && own.image.tag() == other.image.tag()
+    }
+
     /// The settings to start with, whatever the workload has already.
     pub fn advise(&self, facts: &RepositoryFacts, now: Timestamp) -> Advice {
         match &self.question {
@@ -204,6 +223,7 @@ impl Setup {
             is_applied_by_kubectl: is_applied_by_kubectl(object),
             is_updated: workload.annotation(prefix, AnnotationKey::Release).is_some(),
             keel_policy: KeelPolicy::find(object),
+            is_suspended: object.data["spec"]["suspend"] == true,
             left_alone: workload.name_containers_beside(&followed),
         }
     }

@@ -11,7 +11,10 @@ mod problem;
 mod pull_secrets;
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::{advice::Suggestion, notes::lacks_permission};
+use belay_engine::{
+    advice::{OwnValues, Suggestion},
+    notes::lacks_permission,
+};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 pub use self::{
@@ -53,9 +56,7 @@ pub fn find_problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Setu
 
 /// Puts what an upgrade of Belay's chart needs before the first such upgrade among the steps.
 pub fn create_namespaces_first(steps: &mut Vec<Suggestion>, snapshot: &Snapshot) {
-    if let Some(upgrade) =
-        steps.iter().position(|step| matches!(step, Suggestion::Helm(_) | Suggestion::SetValue(_)))
-    {
+    if let Some(upgrade) = steps.iter().position(|step| matches!(step, Suggestion::Helm(_))) {
         steps.splice(upgrade..upgrade, create_namespaces(&snapshot.gone_namespaces));
     }
 }
@@ -68,7 +69,7 @@ fn check_permission(snapshot: &Snapshot, operator: OperatorDeployment<'_>) -> Op
     } else {
         return None;
     };
-    Some(SetupProblem::certain(message, vec![operator.command_to_upgrade(&[])]))
+    Some(SetupProblem::certain(message, vec![operator.command_to_upgrade()]))
 }
 
 fn check_migrations_enabled(
@@ -85,5 +86,6 @@ fn check_migrations_enabled(
     let message = format!(
         "it has {key}, but Belay's value migrations.enabled is false, so no update can start"
     );
-    Some(SetupProblem::certain(message, vec![operator.command_to_enable("migrations.enabled")]))
+    let values = OwnValues::with("migrations.enabled", true);
+    Some(SetupProblem::certain(message, operator.steps_to_set(&values)))
 }

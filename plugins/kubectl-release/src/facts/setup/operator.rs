@@ -5,16 +5,27 @@ use belay_api::{
     shell::{ClusterFlags, quote},
     target::TargetStatus,
 };
-use belay_engine::advice::{CHART, Suggestion};
+use belay_engine::advice::{
+    CHART, OwnValues, Suggestion, upgrade_command, upgrade_command_with_file,
+};
 use kube::ResourceExt as _;
 
 use crate::facts::snapshot::slim::Deployment;
 
+/// The namespace in which the manual installs Belay.
+pub const HOME: &str = "belay-system";
+
+/// The annotation in which the chart shows its value `registry.pullSecretNamespaces`.
+const PULL_SECRET_NAMESPACES: &str = "pull-secret-namespaces";
+
 /// Says how the manual installs Belay.
 pub fn how_to_install(flags: &ClusterFlags) -> String {
-    let options = "-n belay-system --create-namespace --wait";
-    let command = flags.helm(format!("upgrade --install belay {CHART} {options}"));
-    format!("install Belay as its README shows: {command}")
+    format!("install Belay as its README shows: {}", flags.helm(install_arguments()))
+}
+
+/// Helm's arguments for the installation of the manual.
+pub fn install_arguments() -> String {
+    format!("upgrade --install belay {CHART} -n {HOME} --create-namespace --wait")
 }
 
 /// Returns the commands that create these namespaces. An upgrade of the chart fails while one in
@@ -103,15 +114,46 @@ impl<'d> OperatorDeployment<'d> {
         secret["secretName"].as_str().zip(secret["items"][0]["key"].as_str())
     }
 
-    /// Returns the command that turns a value of the chart on.
-    pub(super) fn command_to_enable(self, value: &str) -> Suggestion {
-        self.command_to_upgrade(&[format!("{value}=true")])
+    /// Returns the command that upgrades the chart with the values that it has.
+    pub fn command_to_upgrade(self) -> Suggestion {
+        let namespace = self.0.namespace().unwrap_or_default();
+        Suggestion::Helm(upgrade_command(self.helm_release(), &namespace))
     }
 
-    /// Returns the command that upgrades the chart, and sets these `KEY=VALUE`.
-    pub fn command_to_upgrade(self, values: &[String]) -> Suggestion {
-        let command = format!("helm {}", self.upgrade_with(values));
-        if values.is_empty() { Suggestion::Helm(command) } else { Suggestion::SetValue(command) }
+    /// Returns the command that upgrades the chart with Belay's values file.
+    pub fn command_to_apply_file(self) -> String {
+        upgrade_command_with_file(self.helm_release(), &self.0.namespace().unwrap_or_default())
+    }
+
+    /// Returns the steps that change these values of the chart.
+    pub fn steps_to_set(self, values: &OwnValues) -> Vec<Suggestion> {
+        let upgrade = Suggestion::Helm(self.command_to_apply_file());
+        vec![Suggestion::Warning(values.how_to_merge()), upgrade]
+    }
+
+    fn helm_release(self) -> &'d str {
+        self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str)
+    }
+
+    /// Adds the values with which it may read the pull secrets of a namespace. Returns `false` if
+    /// they are unknown, because its chart is too old to show its list.
+    pub fn allow_pull_secrets(self, namespace: &str, values: &mut OwnValues) -> bool {
+        let listed = self.0.annotations().get(PULL_SECRET_NAMESPACES);
+        if listed.is_none() {
+            if self.has_option("read-pull-secrets") {
+                return false;
+            }
+            values.set("registry.readPullSecrets", true);
+        }
+
+        // With `scope: namespace`, the chart's own Role grants this.
+        if !self.is_namespaced() {
+            let mut names: Vec<_> = listed.iter().flat_map(|list| list.split(',')).collect();
+            names.retain(|name| !name.is_empty() && *name != namespace);
+            names.push(namespace);
+            values.set("registry.pullSecretNamespaces", names);
+        }
+        true
     }
 
     /// Returns the chart's `writeNamespaces`, or `None` if it has no such list.
@@ -130,20 +172,9 @@ impl<'d> OperatorDeployment<'d> {
         format!("{}:{}:write", self.0.namespace().unwrap_or_default(), self.0.name_any())
     }
 
-    /// Returns `writeNamespaces={…}` with this namespace added, if there is a list that lacks it.
-    pub fn write_namespaces_with(self, namespace: &str) -> Option<String> {
-        let mut listed = self.write_namespaces().filter(|listed| !listed.contains(&namespace))?;
-        listed.push(namespace);
-        Some(format!("writeNamespaces={{{}}}", listed.join(",")))
-    }
-
-    /// Returns Helm's arguments for an upgrade that keeps the values, except for these `KEY=VALUE`.
-    pub fn upgrade_with(self, values: &[String]) -> String {
-        let release =
-            self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str);
-        let namespace = self.0.namespace().unwrap_or_default();
-        let options: String =
-            values.iter().map(|value| [" --set ", &quote(value)].concat()).collect();
-        format!("upgrade {release} {CHART} -n {namespace} --reset-then-reuse-values{options}")
+    /// Returns `writeNamespaces` with this namespace added, if there is a list that lacks it.
+    pub fn write_namespaces_with(self, namespace: &str) -> Option<Vec<String>> {
+        let listed = self.write_namespaces().filter(|listed| !listed.contains(&namespace))?;
+        Some(listed.into_iter().chain([namespace]).map(str::to_owned).collect())
     }
 }

@@ -1,12 +1,12 @@
 //! A fault in the setup, with the commands that correct it.
 
 use belay_api::shell::ClusterFlags;
-use belay_engine::advice::{Placeholders, Suggestion};
+use belay_engine::advice::{Placeholders, ShownStep, Suggestion};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetupProblem {
     pub message: String,
-    /// The commands that correct it, to be run in this order.
+    /// The steps that correct it, in their order.
     pub fixes: Vec<Suggestion>,
     /// Whether the problem is only suspected, because nothing has failed yet.
     pub is_guess: bool,
@@ -17,10 +17,15 @@ impl SetupProblem {
         Self { message, fixes, is_guess: false }
     }
 
-    /// Returns all of its fixes as one command line, if it has any.
-    pub fn command(&self, flags: &ClusterFlags) -> Option<String> {
+    /// Returns all of its fixes as one line, which ends with the commands.
+    pub fn fix(&self, flags: &ClusterFlags) -> Option<String> {
         let placeholders = Placeholders { cluster: Some(flags), ..Placeholders::default() };
-        let commands: Vec<_> = self.fixes.iter().filter_map(|fix| placeholders.show(fix)).collect();
-        if commands.is_empty() { None } else { Some(commands.join(" && ")) }
+        let mut line = String::new();
+        let mut separator = "";
+        for ShownStep { suggestion, text } in placeholders.show_all(self.fixes.clone()) {
+            line.extend([separator, &text]);
+            separator = if suggestion.is_command() { " && " } else { ", and run: " };
+        }
+        if line.is_empty() { None } else { Some(line) }
     }
 }

@@ -1,11 +1,11 @@
 //! Finds out why the operator cannot, or probably cannot, log in to a workload's registry.
 //!
-//! The operator needs three things for that: a pull secret of the pods, the chart's
-//! `registry.readPullSecrets`, and a RoleBinding in the workload's namespace. The registry only
-//! says that it denied the request, so this module works out which of the three is missing.
+//! The operator needs a pull secret of the pods for that, and the permission to read it, which the
+//! chart's `registry.pullSecretNamespaces` grants. The registry only says that it denied the
+//! request, so this module works out what is missing.
 
 use belay_api::target::{Note, TargetStatus};
-use belay_engine::advice::Suggestion;
+use belay_engine::advice::{OwnValues, Suggestion};
 use kube::{ResourceExt as _, api::DynamicObject};
 
 use super::{
@@ -22,11 +22,20 @@ pub(super) fn find_problem(
     operator: Option<OperatorDeployment<'_>>,
 ) -> Option<SetupProblem> {
     let lease = OperatorName::from_status(status)?;
-    let RoleBinding { role, arguments } = RoleBinding::new(&object.namespace()?, lease, operator);
-    let command = Suggestion::Kubectl(format!("kubectl {arguments}"));
+    let namespace = object.namespace()?;
+    let RoleBinding { role, arguments } = RoleBinding::new(&namespace, lease, operator);
+
+    let mut values = OwnValues::default();
+    let fixes = match operator {
+        Some(operator) if operator.allow_pull_secrets(&namespace, &mut values) => {
+            operator.steps_to_set(&values)
+        }
+        // A list that is unknown cannot be printed whole. No upgrade removes this RoleBinding.
+        _ => vec![Suggestion::Kubectl(format!("kubectl {arguments}"))],
+    };
     if note_message(status, Note::PullSecretsForbidden).is_some() {
         let message = format!("its namespace lacks a RoleBinding to the ClusterRole {role}");
-        return Some(SetupProblem::certain(message, vec![command]));
+        return Some(SetupProblem::certain(message, fixes));
     }
 
     let is_denied = note_message(status, Note::PullSecretMissing).is_some();
@@ -41,16 +50,7 @@ pub(super) fn find_problem(
         } else {
             return None;
         };
-        let message = format!(
-            "{cause}, but the operator reads no pull secrets: Belay's value \
-             registry.readPullSecrets is false"
-        );
-
-        let mut fixes = vec![operator.command_to_enable("registry.readPullSecrets")];
-        // With `scope: namespace`, the chart's own Role grants this, so no RoleBinding is needed.
-        if !operator.is_namespaced() {
-            fixes.push(command);
-        }
+        let message = format!("{cause}, but the operator reads no pull secrets");
         return Some(SetupProblem { message, fixes, is_guess: !is_denied });
     }
 
@@ -66,8 +66,7 @@ pub(super) fn find_problem(
     } else {
         format!(
             "its registry is private: the operator needs a pull secret of the pods for that host, \
-             Belay's value registry.readPullSecrets, and in this namespace a RoleBinding to the \
-             ClusterRole {role}"
+             and Belay's value registry.pullSecretNamespaces must list {namespace}"
         )
     };
     Some(SetupProblem::certain(message, Vec::new()))

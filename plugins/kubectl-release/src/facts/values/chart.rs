@@ -47,6 +47,14 @@ impl Chart {
         key.value_in(&self.values).is_some() || self.templates.mentions(key)
     }
 
+    /// Its hooks that have pods. `namespace` is that of the release.
+    pub fn hook_workloads(&self, namespace: &str, prefix: &AnnotationPrefix) -> Vec<ChartWorkload> {
+        let objects = self.hooks.iter().flat_map(|hook| readable_objects(&hook.manifest));
+        objects
+            .filter_map(|object| ChartWorkload::from_object(&object, namespace, prefix))
+            .collect()
+    }
+
     /// Whether the chart is known to use anything under this top-level key.
     pub fn uses_top_level_key(&self, key: &Key) -> bool {
         key.is_global() || key.value_in(&self.defaults).is_some() || self.templates.mentions(key)

@@ -1,7 +1,7 @@
-//! Finds the values with which an upgrade keeps the versions that run, before Belay owns an image.
+//! Finds the values for the upgrade with which Belay starts to follow a workload.
 //!
-//! Until then, the post-renderer lets the chart's tag through. Helm does not record whether a value
-//! came from a file or from `--set`, so the user's values file may have any older tag.
+//! Until Belay owns an image, the post-renderer lets the chart's tag through. Helm does not record
+//! whether a value came from a file or from `--set`, so the user's file may have any older tag.
 
 use serde_json::Value;
 
@@ -13,24 +13,22 @@ use super::{
 };
 use crate::facts::outdated::ImageUse;
 
-/// Returns the `KEY=VALUE` for `--set-string` with which the chart renders the image of `running`,
+/// Returns the `KEY=VALUE` for `--set-string` with which the chart renders the images in `running`,
 /// and with which the release's other containers keep the tags that Helm was given. It returns
-/// `None` if the key of `running` is in doubt.
+/// `None` if the key of one of those images is in doubt.
 pub fn values_that_keep(
-    running: &ImageUse,
+    running: &[&ImageUse],
     chart: &Chart,
     containers: &[ChartContainer],
 ) -> Option<Vec<String>> {
-    let own = containers.iter().find(|container| {
-        container.kind == running.kind.as_str()
-            && container.workload == running.name
-            && container.name == running.container
-    })?;
-
-    let mut settings = Vec::new();
-    for slot in sure_slots(own, chart, containers)? {
-        let version = HealthyVersion { image: running.image.parse().ok()?, is_fixed_tag: false };
-        settings.extend(slot.settings(&version, &Value::Null, &chart.values).ok()?);
+    let mut settings: Vec<Setting> = Vec::new();
+    for used in running {
+        for slot in sure_slots(find_container(used, containers)?, chart, containers)? {
+            let version = HealthyVersion { image: used.image.parse().ok()?, is_fixed_tag: false };
+            let mut own = slot.settings(&version, &Value::Null, &chart.values).ok()?;
+            own.retain(|setting| settings.iter().all(|earlier| earlier.key != setting.key));
+            settings.extend(own);
+        }
     }
     // An empty key for a digest needs no value.
     settings.retain(|Setting { key, value }| {
@@ -45,6 +43,28 @@ pub fn values_that_keep(
         }
     }
     Some(settings.iter().map(Setting::for_helm).collect())
+}
+
+/// Returns the key of the values that gives a workload its pod annotations, such as
+/// `worker.podAnnotations`, if its template shows that.
+pub fn pod_annotations_key(
+    used: &ImageUse,
+    chart: &Chart,
+    containers: &[ChartContainer],
+) -> Option<String> {
+    let container = find_container(used, containers).filter(|found| !found.is_in_subchart())?;
+    Some(chart.templates.pod_annotations_key(&container.template)?.to_string())
+}
+
+fn find_container<'c>(
+    used: &ImageUse,
+    containers: &'c [ChartContainer],
+) -> Option<&'c ChartContainer> {
+    containers.iter().find(|container| {
+        container.kind == used.kind.as_str()
+            && container.workload == used.name
+            && container.name == used.container
+    })
 }
 
 fn sure_slots(

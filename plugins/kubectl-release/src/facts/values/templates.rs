@@ -61,6 +61,15 @@ impl Templates {
         named.any(|named| named.is_within(key))
     }
 
+    /// The key from which the template at `path` takes pod annotations, if it has exactly one.
+    pub fn pod_annotations_key(&self, path: &str) -> Option<Key> {
+        let lines = self.with_called_templates(self.files.get(path)?.lines().collect()).lines;
+        let named = lines.into_iter().flat_map(actions).flat_map(|action| words(action.code));
+        let mut keys: BTreeSet<_> =
+            named.filter(|word| word.ends_with(".podAnnotations")).map(key_of).collect();
+        if keys.len() == 1 { keys.pop_first()? } else { None }
+    }
+
     /// Whether a template writes `sha256:` itself, directly before this value.
     pub fn adds_algorithm(&self, key: &Key) -> bool {
         self.lines()

@@ -52,13 +52,11 @@ pub(super) fn print(
         let is_fix_shared =
             next.is_some_and(|next| next.field.is_some() && shown_fix(next) == shown_fix(finding));
         let fix = shown_fix(finding).filter(|_| !is_fix_shared).map(|fix| format!("fix: {fix}"));
-        let reminder = finding.reminder.filter(|_| fix.is_some()).map(str::to_owned);
 
         // Put the fix on the finding's own line, if it belongs to that line alone and fits.
         if let Some(fix) = &fix
             && group.objects.len() == 1
             && finding.field.is_none()
-            && reminder.is_none()
             && width(&line.plain_text(session.out.style)) + FIX_GAP.len() + width(fix) <= max_width
         {
             session.out.print_line(line.plain(FIX_GAP).plain(fix.as_str()))?;
@@ -67,7 +65,7 @@ pub(super) fn print(
 
         session.out.print_line(line)?;
         let names = if group.objects.len() > 1 { Some(group.objects.join(", ")) } else { None };
-        for text in names.into_iter().chain(fix).chain(reminder) {
+        for text in names.into_iter().chain(fix) {
             session.out.print_line(
                 Line::from(" ".repeat(FIX_COLUMN) + &text).with_hanging_indent(FIX_COLUMN),
             )?;

@@ -23,7 +23,7 @@ pub(super) async fn check(
     let mut findings = vec![Finding::new(Check::WriteAccess, Level::Ok, NO_OBJECT, summary)];
 
     let report = |level, message| {
-        let fixes = create_namespaces(gone).chain([operator.command_to_upgrade(&[])]).collect();
+        let fixes = create_namespaces(gone).chain([operator.command_to_upgrade()]).collect();
         let problem = SetupProblem::certain(message, fixes);
         let object = NO_OBJECT.to_owned();
         let finding =

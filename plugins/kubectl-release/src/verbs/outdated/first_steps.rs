@@ -3,14 +3,18 @@
 use belay_api::annotations::AnnotationKey;
 use belay_engine::annotations::Source;
 
-use super::steps::Step;
+use super::step::Step;
 use crate::{
     connect::Cluster,
     facts::outdated::{Advice, ImageUse, KeelPolicy},
 };
 
-pub(super) fn remove_policy(used: &ImageUse, cluster: &Cluster) -> Option<Step> {
-    let removals = used.setup.keel_policy?.removals(&used.workload());
+pub(super) fn remove_policies(members: &[&ImageUse], cluster: &Cluster) -> Option<Step> {
+    let used = members.iter().find(|member| member.setup.keel_policy.is_some())?;
+    let removals = members
+        .iter()
+        .filter_map(|member| Some(member.setup.keel_policy?.removals(&member.workload())))
+        .flatten();
     let place = match used.setup.helm_release {
         Some(_) => "from the release's values too, and any section keel",
         None => "from the workload's file too",
@@ -20,7 +24,7 @@ pub(super) fn remove_policy(used: &ImageUse, cluster: &Cluster) -> Option<Step> 
          {place}:",
         KeelPolicy::KEY
     );
-    Some(Step::new(text, removals.into_iter().map(|arguments| cluster.kubectl(arguments))))
+    Some(Step::new(text, removals.map(|arguments| cluster.kubectl(arguments))))
 }
 
 /// Until Belay's first update, `belay` lets the file's image pass, which may be far behind. The

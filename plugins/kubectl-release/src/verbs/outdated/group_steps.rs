@@ -1,8 +1,8 @@
-//! What the steps for a CronJob say about its group.
+//! What the steps say about the group.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 
-use super::{notes::name_some, steps::Step};
+use super::{notes::name_some, step::Step};
 use crate::{
     connect::Cluster,
     facts::outdated::{GroupChoice, ImageUse, SharedGroup},
@@ -12,10 +12,16 @@ use crate::{
 pub(super) fn explain(choice: &GroupChoice<'_>) -> Vec<String> {
     let (new_group, relatives) = match choice {
         GroupChoice::Own { new_group, relatives } => (new_group, relatives),
+        GroupChoice::Together(name) => {
+            return vec![format!(
+                "These workloads run the same image and tag, so they form the group {name}. They \
+                 then get each version together, and go back together."
+            )];
+        }
         GroupChoice::Shared(SharedGroup { name, member, .. }) => {
             return vec![format!(
-                "The CronJob has the same image as {}, so it gets the same settings, and both are \
-                 in the group {name}. They then get each version together, and go back together.",
+                "It has the same image as {}, so it gets the same settings, and the group {name}. \
+                 The members then get each version together, and go back together.",
                 member.workload()
             )];
         }
@@ -45,11 +51,11 @@ pub(super) fn explain(choice: &GroupChoice<'_>) -> Vec<String> {
     sentences
 }
 
-/// Gives the group to a workload that has none. That comes first, because the CronJob alone would
+/// Gives the group to a workload that has none. That comes first, because a CronJob alone would
 /// take a version that no pod has tried.
 pub(super) fn add_member(
     group: &SharedGroup<'_>,
-    cron_job: &ImageUse,
+    newcomer: &ImageUse,
     prefix: &AnnotationPrefix,
     cluster: &Cluster,
 ) -> Option<Step> {
@@ -65,7 +71,7 @@ pub(super) fn add_member(
         let annotate = cluster.kubectl(format!("annotate {workload} {key}={}", quote(name)));
         return Some(Step::new(text, [annotate]));
     };
-    let upgrade = if cron_job.setup.helm_release.as_ref() == Some(release) {
+    let upgrade = if newcomer.setup.helm_release.as_ref() == Some(release) {
         "The upgrade below applies it"
     } else {
         "Then upgrade that release as usual, with the program belay"

@@ -5,20 +5,21 @@ mod check;
 mod first_steps;
 mod group_steps;
 mod hints;
+mod hook_step;
 mod notes;
 mod operator_steps;
 mod report;
+mod step;
 mod steps;
 mod terminal;
-
-use belay_engine::workload::WorkloadKind;
+mod values_step;
 
 pub use self::args::OutdatedArgs;
 use self::{args::read_proxy, report::Row, steps::Steps};
 use crate::{
     Console, Error, Exit, Session,
     connect::Cluster,
-    facts::outdated::{GroupChoice, ImageUse},
+    facts::outdated::ImageUse,
     read::registries::{Deadline, DockerConfig, Registries},
 };
 
@@ -81,14 +82,13 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         && args.name.is_some()
         && let Some(used) = main_image(&uses)
     {
-        // The selector may have hidden the workload with which a CronJob belongs in a group.
-        if used.kind == WorkloadKind::CronJob && args.selector.is_some() {
+        // The selector may have hidden the workloads with which it belongs in a group.
+        if args.selector.is_some() {
             (others, _) = cluster.list_images(Some(&used.namespace), None, &prefix).await?;
             others.retain(|other| other.workload() != used.workload());
         }
-        let group = GroupChoice::find(used, &others);
         let advice = answers.advice(used, now);
-        let steps = steps.insert(Steps::new(used, advice, group, &prefix, &cluster));
+        let steps = steps.insert(Steps::new(used, &others, advice, &prefix, &cluster));
         if steps.may_exist() {
             let (needs, obstacle) = Box::pin(registries.find_needs(&cluster, used, &uses)).await;
             answers.obstacles.extend(obstacle);

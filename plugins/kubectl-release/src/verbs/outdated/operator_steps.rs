@@ -1,24 +1,29 @@
 //! The steps that give the operator what it lacks to follow a workload.
 //!
-//! Helm replaces a list as a whole. So there are commands only if the operator's settings could be
-//! read, and each list in them repeats the entries that it has. Otherwise the step shows values.
+//! Helm replaces a list as a whole. So there is a command only if the operator's settings could be
+//! read, and each list in the values repeats the entries that it has.
 
 use std::path::Path;
 
-use belay_api::shell::{ClusterFlags, quote};
+use belay_api::{
+    AnnotationPrefix,
+    shell::{ClusterFlags, quote},
+};
 use belay_engine::{
-    advice::{Placeholders, SAVE_VALUES},
+    advice::{OwnValues, Placeholders, VALUES_FILE},
     workload::WorkloadKind,
 };
 use belay_registry::AllowedHost;
 use kube::ResourceExt as _;
-use serde_json::json;
 
-use super::steps::Step;
+use super::step::{Step, name_all};
 use crate::{
     facts::{
         outdated::{ImageUse, RegistryNeeds},
-        setup::{OperatorDeployment, RoleBinding, create_namespaces},
+        setup::{
+            OperatorDeployment, RoleBinding, create_namespaces,
+            operator::{HOME, install_arguments},
+        },
     },
     read::operator_access::{AUTHORITY_SECRET, OperatorAccess},
 };
@@ -29,29 +34,31 @@ const OTHER_NAMESPACES: &str = "From then on, updates of pods with a pull secret
 
 pub(super) struct OperatorSteps<'a> {
     pub used: &'a ImageUse,
+    pub members: &'a [&'a ImageUse],
     pub needs: &'a RegistryNeeds,
+    pub has_migration: bool,
+    pub prefix: &'a AnnotationPrefix,
     pub flags: &'a ClusterFlags,
 }
 
-/// An upgrade of Belay's Helm release.
+/// A change of Belay's Helm release.
 #[derive(Default)]
 struct Changes {
-    /// The commands that must come before it.
-    before: Vec<String>,
-    /// Each is `KEY=VALUE`.
-    values: Vec<String>,
-    after: Vec<String>,
-    /// What the person should know. Each is a whole sentence.
-    remarks: Vec<String>,
+    values: OwnValues,
+    /// What each of them allows, in whole sentences.
+    effects: Vec<String>,
+    /// The commands that must come before Helm runs.
+    commands: Vec<String>,
 }
 
 impl OperatorSteps<'_> {
     /// `access` is `None` if the operator's settings are unknown.
     pub(super) fn build(&self, access: Option<&OperatorAccess>) -> Vec<Step> {
-        let operator = access.map(|access| OperatorDeployment(&access.deployment));
+        let operator = access.and_then(OperatorAccess::operator);
+        let changes = self.find_changes(access);
         let settings = match access {
-            Some(access) => self.commands(access),
-            None => self.values(),
+            Some(access) => self.apply(changes, access),
+            None => ask_for(changes),
         };
         [self.mirror(operator), settings, self.own_login(operator)].into_iter().flatten().collect()
     }
@@ -72,45 +79,139 @@ impl OperatorSteps<'_> {
         Some(Step::new(text, []))
     }
 
-    fn commands(&self, access: &OperatorAccess) -> Option<Step> {
-        let operator = OperatorDeployment(&access.deployment);
+    fn find_changes(&self, access: Option<&OperatorAccess>) -> Changes {
+        let operator = access.and_then(OperatorAccess::operator);
         let mut changes = Changes::default();
-        changes.values.extend(self.kinds(operator));
-        changes.values.extend(operator.write_namespaces_with(&self.used.namespace));
-        if !self.is_mirrored(operator) {
-            changes.values.extend(self.allowed_hosts(operator));
+        if operator.is_none() && *self.prefix != AnnotationPrefix::default() {
+            changes.values.set("annotationPrefix", self.prefix.to_string());
+        }
+        self.add_kinds(operator, &mut changes);
+
+        let namespace = &self.used.namespace;
+        if let Some(list) = operator.and_then(|operator| operator.write_namespaces_with(namespace))
+        {
+            changes.values.set("writeNamespaces", list);
+            let effect = format!("writeNamespaces lets it change the workloads of {namespace}.");
+            changes.effects.push(effect);
+        }
+        if self.has_migration && !operator.is_some_and(|operator| operator.has_option("migrations"))
+        {
+            changes.values.set("migrations.enabled", true);
+            let effect = "migrations lets it create Jobs wherever it may change workloads.";
+            changes.effects.push(effect.to_owned());
+        }
+
+        if !operator.is_some_and(|operator| self.is_mirrored(operator)) {
+            self.add_hosts(operator, &mut changes);
             self.add_authority(access, &mut changes);
             self.add_pull_secrets(access, &mut changes);
         }
+        changes
+    }
 
-        let Changes { mut before, values, after, remarks } = changes;
-        let mut sentences = vec!["Give the operator what it lacks for this workload.".to_owned()];
-        sentences.extend(remarks);
-        if !values.is_empty() {
-            let placeholders =
-                Placeholders { cluster: Some(self.flags), ..Placeholders::default() };
-            let create = create_namespaces(&access.gone_namespaces);
-            before.extend(create.filter_map(|step| placeholders.show(&step)));
-            before.push(self.flags.helm(format!("{} --wait", operator.upgrade_with(&values))));
-            sentences.push(format!("{SAVE_VALUES}."));
+    /// The step that installs or upgrades Belay's chart.
+    fn apply(&self, changes: Changes, access: &OperatorAccess) -> Option<Step> {
+        let Changes { values, effects, commands } = changes;
+        if values.is_empty() {
+            return match access.operator() {
+                None => Some(Step::new("Install Belay:", [self.flags.helm(install_arguments())])),
+                Some(_) if commands.is_empty() => None,
+                Some(_) => {
+                    Some(Step::new("Give the operator what it lacks:", commands).with_list(effects))
+                }
+            };
         }
 
-        let lines = [before, after].concat();
-        if lines.is_empty() { None } else { Some(Step::new(sentences.join(" "), lines)) }
+        let (text, verb, helm) = match access.operator() {
+            Some(operator) => (
+                format!("Give the operator what it lacks. Merge these into {VALUES_FILE}:"),
+                "upgrade",
+                format!("{} --wait{}", operator.command_to_apply_file(), self.flags.for_helm()),
+            ),
+            None => (
+                format!("Give the operator what it needs. Put these into {VALUES_FILE}:"),
+                "install",
+                self.flags.helm(format!("{} -f {VALUES_FILE}", install_arguments())),
+            ),
+        };
+        let placeholders = Placeholders { cluster: Some(self.flags), ..Placeholders::default() };
+        let namespaces = create_namespaces(&access.gone_namespaces);
+        let namespaces = namespaces.filter_map(|step| placeholders.show(&step));
+
+        let step = Step::new(text, values.lines()).with_list(effects);
+        Some(step.then(format!("Then {verb} Belay:"), namespaces.chain(commands).chain([helm])))
+    }
+
+    fn add_kinds(&self, operator: Option<OperatorDeployment<'_>>, changes: &mut Changes) {
+        let mut kinds =
+            operator.map(|operator| operator.option_values("kinds")).unwrap_or_default();
+        if kinds.is_empty() {
+            kinds.push(WorkloadKind::Deployment.as_str());
+        }
+
+        let mut added = Vec::new();
+        for kind in self.members.iter().map(|member| member.kind.as_str()) {
+            if !kinds.contains(&kind) {
+                kinds.push(kind);
+                added.push(format!("{kind}s"));
+            }
+        }
+        if added.is_empty() {
+            return;
+        }
+
+        changes.values.set("kinds", kinds);
+        changes.effects.push(format!(
+            "kinds lets it read {}, and update those that have Belay's annotations.",
+            name_all(added)
+        ));
+    }
+
+    fn add_hosts(&self, operator: Option<OperatorDeployment<'_>>, changes: &mut Changes) {
+        let present =
+            operator.map(|operator| operator.option_values("allow-host")).unwrap_or_default();
+        let allowed: Vec<AllowedHost> =
+            present.iter().filter_map(|host| host.parse().ok()).collect();
+        let missing = self.needs.hosts.iter().filter(|host| !allowed.contains(host));
+        let missing: Vec<_> = missing.map(ToString::to_string).collect();
+        if missing.is_empty() {
+            return;
+        }
+
+        let all: Vec<_> = present.into_iter().chain(missing.iter().map(String::as_str)).collect();
+        changes.values.set("allowHosts", all);
+        changes.effects.push(format!(
+            "allowHosts lets it send requests and logins to {}, for the workloads of any namespace \
+             that it follows.",
+            name_all(missing)
+        ));
     }
 
     /// The operator reads its authorities only when it starts, which a new Secret makes it do. That
     /// Secret also gets the authorities that it trusts already.
-    fn add_authority(&self, access: &OperatorAccess, changes: &mut Changes) {
-        let Some(name) = &access.new_authority_secret else { return };
+    fn add_authority(&self, access: Option<&OperatorAccess>, changes: &mut Changes) {
         let Some(file) = self.needs.authority.as_deref().map(Path::to_string_lossy) else { return };
-        let home = access.deployment.namespace().unwrap_or_default();
-        changes.values.push(format!("registry.caSecret.name={name}"));
+        let effect =
+            format!("caSecret makes it trust the certificates of {file} for any registry.");
+        let Some(access) = access else {
+            changes.values.set("registry.caSecret.name", AUTHORITY_SECRET);
+            changes.effects.push(format!(
+                "{effect} That Secret must be in Belay's namespace, and have them under the key \
+                 ca.crt."
+            ));
+            return;
+        };
+        let Some(name) = &access.new_authority_secret else { return };
+        changes.values.set("registry.caSecret.name", name.as_str());
+        changes.effects.push(effect);
 
-        let content = match OperatorDeployment(&access.deployment).authority_secret() {
+        let operator = access.operator();
+        let home = operator.and_then(|operator| operator.0.namespace());
+        let home = home.as_deref().unwrap_or(HOME);
+        let content = match operator.and_then(OperatorDeployment::authority_secret) {
             None => quote(&format!("--from-file=ca.crt={file}")).into_owned(),
             Some((present, key)) => {
-                changes.values.push("registry.caSecret.key=ca.crt".to_owned());
+                changes.values.set("registry.caSecret.key", "ca.crt");
                 let template = format!(r#"{{{{index .data "{key}" | base64decode}}}}"#);
                 let get = format!("get secret {present} -n {home} --template={}", quote(&template));
                 let get = self.flags.kubectl(get);
@@ -118,62 +219,40 @@ impl OperatorSteps<'_> {
             }
         };
         let create = format!("create secret generic {name} -n {home} {content}");
-        changes.before.push(self.flags.kubectl(create));
+        changes.commands.push(self.flags.kubectl(create));
     }
 
-    fn add_pull_secrets(&self, access: &OperatorAccess, changes: &mut Changes) {
-        let operator = OperatorDeployment(&access.deployment);
-        let is_reading = operator.has_option("read-pull-secrets");
-        let has_access = (is_reading && !access.lacks_binding) || self.has_login(operator);
-        if self.needs.pull_secrets.is_empty() || has_access {
+    fn add_pull_secrets(&self, access: Option<&OperatorAccess>, changes: &mut Changes) {
+        let operator = access.and_then(OperatorAccess::operator);
+        let is_reading = operator.is_some_and(|operator| operator.has_option("read-pull-secrets"));
+        let has_binding = access.is_some_and(|access| !access.lacks_binding);
+        let has_login = operator.is_some_and(|operator| self.has_login(operator));
+        if self.needs.pull_secrets.is_empty() || (is_reading && has_binding) || has_login {
             return;
         }
 
-        changes.remarks.push(self.describe_secrets());
-        if !is_reading {
-            changes.values.push("registry.readPullSecrets=true".to_owned());
+        let namespace = self.used.namespace.as_str();
+        let mut cause = "pullSecretNamespaces";
+        match operator {
+            None => changes.values.set("registry.pullSecretNamespaces", vec![namespace]),
+            Some(operator) => {
+                if !operator.allow_pull_secrets(namespace, &mut changes.values) {
+                    let binding = RoleBinding::for_operator(namespace, operator);
+                    changes.commands.push(self.flags.kubectl(binding.arguments));
+                    cause = "The RoleBinding";
+                } else if operator.is_namespaced() {
+                    cause = "readPullSecrets";
+                }
+            }
         }
-        if !is_reading && !operator.is_namespaced() {
-            changes.remarks.push(OTHER_NAMESPACES.to_owned());
-        }
-        if access.lacks_binding {
-            let binding = RoleBinding::for_operator(&self.used.namespace, operator);
-            changes.after.push(self.flags.kubectl(binding.arguments));
-        }
-    }
 
-    fn values(&self) -> Option<Step> {
-        let RegistryNeeds { hosts, authority, pull_secrets, .. } = self.needs;
-        let mut sentences = vec![
-            "The operator needs these in Belay's values, belay.yaml. Add them, or ask its \
-             administrator to, and keep the entries that the lists already have."
-                .to_owned(),
-        ];
-
-        let mut lines = Vec::new();
-        if self.used.kind != WorkloadKind::Deployment {
-            lines.push(format!("kinds: [Deployment, {}]", self.used.kind.as_str()));
+        let mut effect = format!(
+            "{cause} lets it read every Secret in the namespace {namespace} whose name it knows."
+        );
+        if !is_reading && !operator.is_some_and(OperatorDeployment::is_namespaced) {
+            effect = format!("{effect} {OTHER_NAMESPACES}");
         }
-        if !hosts.is_empty() {
-            let hosts: Vec<_> = hosts.iter().map(ToString::to_string).collect();
-            lines.push(format!("allowHosts: {}", json!(hosts)));
-        }
-        if authority.is_some() || !pull_secrets.is_empty() {
-            lines.push("registry:".to_owned());
-        }
-        if let Some(file) = authority {
-            lines.push(format!("  caSecret: {{name: {AUTHORITY_SECRET}}}"));
-            sentences.push(format!(
-                "The Secret {AUTHORITY_SECRET} must be in Belay's namespace, and have the \
-                 certificates of {} under the key ca.crt.",
-                file.display()
-            ));
-        }
-        if !pull_secrets.is_empty() {
-            lines.push(format!("  pullSecretNamespaces: {}", json!([self.used.namespace])));
-            sentences.extend([self.describe_secrets(), OTHER_NAMESPACES.to_owned()]);
-        }
-        if lines.is_empty() { None } else { Some(Step::new(sentences.join(" "), lines)) }
+        changes.effects.push(effect);
     }
 
     /// The step for pods that pull with their node's credentials. No command can know those.
@@ -192,43 +271,6 @@ impl OperatorSteps<'_> {
             self.registry()
         );
         Some(Step::new(text, []))
-    }
-
-    fn describe_secrets(&self) -> String {
-        format!(
-            "The operator may then read every Secret in the namespace {} whose name it knows. For \
-             this workload, it uses the pull secret {}.",
-            self.used.namespace,
-            self.needs.pull_secrets.join(" and ")
-        )
-    }
-
-    /// The value `kinds`, if it lacks the workload's.
-    fn kinds(&self, operator: OperatorDeployment<'_>) -> Option<String> {
-        let kind = self.used.kind.as_str();
-        let mut kinds = operator.option_values("kinds");
-        if kinds.is_empty() {
-            kinds.push(WorkloadKind::Deployment.as_str());
-        }
-        if kinds.contains(&kind) {
-            return None;
-        }
-        Some(format!("kinds={{{},{kind}}}", kinds.join(",")))
-    }
-
-    /// The value `allowHosts`, if it lacks a host.
-    fn allowed_hosts(&self, operator: OperatorDeployment<'_>) -> Option<String> {
-        let present = operator.option_values("allow-host");
-        let allowed: Vec<AllowedHost> =
-            present.iter().filter_map(|host| host.parse().ok()).collect();
-        let missing = self.needs.hosts.iter().filter(|host| !allowed.contains(host));
-        let missing: Vec<_> = missing.map(ToString::to_string).collect();
-        if missing.is_empty() {
-            return None;
-        }
-
-        let all: Vec<_> = present.into_iter().chain(missing.iter().map(String::as_str)).collect();
-        Some(format!("allowHosts={{{}}}", all.join(",")))
     }
 
     fn registry(&self) -> &str {
@@ -251,4 +293,17 @@ impl OperatorSteps<'_> {
             });
         operator.has_own_login() && (is_shared || (rules.is_empty() && operator.is_namespaced()))
     }
+}
+
+/// The step for a person who cannot see the operator's settings.
+fn ask_for(Changes { values, effects, .. }: Changes) -> Option<Step> {
+    if values.is_empty() {
+        return None;
+    }
+
+    let text = format!(
+        "The operator needs these in Belay's values, {VALUES_FILE}. Add them, or ask its \
+         administrator to, and keep the entries that the lists already have:"
+    );
+    Some(Step::new(text, values.lines()).with_list(effects))
 }

@@ -1,18 +1,29 @@
-//! Prints the steps with which Belay starts to follow one workload. They must work if a person
-//! pastes them in their order, and does nothing else.
+//! Prints the steps with which Belay starts to follow a workload, and those that belong with it.
+//! They must work if a person pastes them in their order, and does nothing else.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_engine::annotations::AGREED_SETTINGS;
 
-use super::{first_steps, group_steps, operator_steps::OperatorSteps};
+use super::{
+    first_steps, group_steps,
+    hook_step::{self, HookChoice},
+    operator_steps::OperatorSteps,
+    step::{Step, name_all},
+    values_step,
+};
 use crate::{
     Console, Error,
     connect::Cluster,
     facts::{
-        outdated::{Advice, GroupChoice, ImageUse, RegistryNeeds, SharedGroup, Support},
-        setup::{OperatorDeployment, applied::pipe_through_belay},
-        values::{chart, running::values_that_keep},
+        outdated::{Advice, GroupChoice, ImageUse, Members, RegistryNeeds, SharedGroup, Support},
+        setup::applied::pipe_through_belay,
+        values::{
+            chart,
+            running::{pod_annotations_key, values_that_keep},
+        },
     },
-    print::{Line, clean},
+    print::Line,
+    read::operator_access::OperatorAccess,
 };
 
 /// The settings that say which versions a workload follows.
@@ -30,17 +41,12 @@ const PROXY_REMARK: &str = "This command uses a proxy. If the cluster needs one 
     and registry.allow in Belay's values. Otherwise, a registry with a private address needs \
     allowHosts.";
 
-#[derive(Clone)]
-pub(super) struct Step {
-    text: String,
-    /// Commands or values. They are never wrapped, because that would break a paste.
-    lines: Vec<String>,
-}
-
 pub(super) struct Steps<'a> {
+    /// The workload that the person has named.
     used: &'a ImageUse,
+    members: Members<'a>,
     advice: Advice,
-    /// The group of other workloads that a CronJob joins.
+    /// The group of followed workloads that the members join.
     shared_group: Option<SharedGroup<'a>>,
     prefix: &'a AnnotationPrefix,
     cluster: &'a Cluster,
@@ -52,19 +58,17 @@ pub(super) struct Steps<'a> {
     are_needs_known: bool,
     /// The values with which Helm keeps the running versions, if their keys are known.
     running_tags: Option<Vec<String>>,
-}
-
-impl Step {
-    pub(super) fn new(text: impl Into<String>, lines: impl IntoIterator<Item = String>) -> Self {
-        Self { text: text.into(), lines: lines.into_iter().collect() }
-    }
+    /// Each member, with the key of its pod annotations if that is known.
+    annotation_keys: Vec<(String, Option<String>)>,
+    /// The choices for a hook that Belay's updates would skip.
+    for_hook: Option<Step>,
 }
 
 impl<'a> Steps<'a> {
     pub(super) fn new(
         used: &'a ImageUse,
+        others: &'a [ImageUse],
         mut advice: Advice,
-        group: Option<GroupChoice<'a>>,
         prefix: &'a AnnotationPrefix,
         cluster: &'a Cluster,
     ) -> Self {
@@ -77,6 +81,8 @@ impl<'a> Steps<'a> {
             advice = Advice { settings, remarks: Vec::new() };
         }
 
+        let members = Members::find(used, others);
+        let group = GroupChoice::find(&members.all, others);
         let remarks = group.as_ref().map(group_steps::explain).unwrap_or_default();
         let mut shared_group = None;
         match group {
@@ -88,20 +94,28 @@ impl<'a> Steps<'a> {
                 advice.settings.extend(new_group.map(|name| (AnnotationKey::Group, name)));
                 advice.remarks.extend(remarks);
             }
-            Some(GroupChoice::Own { .. }) | None => {}
+            Some(GroupChoice::Together(name)) if !advice.settings.is_empty() => {
+                share_settings(&mut advice, &members.all);
+                advice.settings.push((AnnotationKey::Group, name));
+                advice.remarks.splice(..0, remarks);
+            }
+            Some(GroupChoice::Own { .. } | GroupChoice::Together(_)) | None => {}
         }
 
-        let for_operator = Vec::new();
+        let annotation_keys = members.all.iter().map(|member| (member.workload(), None)).collect();
         Self {
             used,
+            members,
             advice,
             shared_group,
             prefix,
             cluster,
-            for_operator,
+            for_operator: Vec::new(),
             is_operator_known: false,
             are_needs_known: false,
             running_tags: None,
+            annotation_keys,
+            for_hook: None,
         }
     }
 
@@ -114,20 +128,64 @@ impl<'a> Steps<'a> {
         let Self { used, prefix, cluster, .. } = *self;
         self.are_needs_known = needs.is_complete;
 
-        let steps = OperatorSteps { used, needs, flags: &cluster.flags };
+        self.fit_to_release().await;
+
+        let members = &self.members.all;
+        let has_migration = self.advice.setting(AnnotationKey::Before).is_some()
+            || members.iter().any(|member| member.setup.setting(AnnotationKey::Before).is_some());
+        let steps =
+            OperatorSteps { used, members, needs, has_migration, prefix, flags: &cluster.flags };
         let access = cluster.read_operator_access(&used.namespace, prefix, needs).await;
         self.for_operator = steps.build(access.as_ref());
         self.is_operator_known = access.is_some();
 
-        let operator = access.as_ref().map(|access| OperatorDeployment(&access.deployment));
-        if has_proxy && !operator.is_some_and(|operator| operator.has_option("proxy")) {
-            self.advice.remarks.push(PROXY_REMARK.to_owned());
+        let remarks = &mut self.advice.remarks;
+        if !needs.pull_secrets.is_empty() {
+            let secrets = name_all(needs.pull_secrets.clone());
+            remarks.push(format!("The operator asks the registry with the pull secret {secrets}."));
+        }
+        // No step depends on this, so an error needs no word.
+        for (name, member) in cluster.find_scaled_objects(members).await.unwrap_or_default() {
+            remarks.push(format!(
+                "While {} gets a new version, Belay pauses its ScaledObject {name}.",
+                member.workload()
+            ));
         }
 
-        if let Some(release) = &used.setup.helm_release
-            && let Ok((record, chart)) = cluster.read_chart(release).await
+        let operator = access.as_ref().and_then(OperatorAccess::operator);
+        if has_proxy && !operator.is_some_and(|operator| operator.has_option("proxy")) {
+            remarks.push(PROXY_REMARK.to_owned());
+        }
+    }
+
+    async fn fit_to_release(&mut self) {
+        let Self { used, prefix, cluster, .. } = *self;
+        let Some(release) = &used.setup.helm_release else { return };
+        if used.support == Support::Followed {
+            return;
+        }
+        let Ok((record, chart)) = cluster.read_chart(release).await else {
+            let remark = "The Helm release could not be read, so the steps do not cover its hooks.";
+            self.advice.remarks.push(remark.to_owned());
+            return;
+        };
+
+        let containers = chart::containers(&record);
+        let members = &self.members.all;
+        self.running_tags = values_that_keep(members, &chart, &containers);
+        self.annotation_keys = members
+            .iter()
+            .map(|member| (member.workload(), pod_annotations_key(member, &chart, &containers)))
+            .collect();
+
+        let mut group = members.clone();
+        group.extend(self.shared_group.as_ref().map(|shared| shared.member));
+        let hooks = chart.hook_workloads(&record.namespace, prefix);
+        if let Some(HookChoice { step, migration }) =
+            hook_step::find(&group, &self.advice, &hooks, prefix)
         {
-            self.running_tags = values_that_keep(used, &chart, &chart::containers(&record));
+            self.for_hook = Some(step);
+            self.advice.settings.push((AnnotationKey::Before, migration));
         }
     }
 
@@ -138,29 +196,28 @@ impl<'a> Steps<'a> {
         }
 
         out.print_line(Line::from(self.introduction()).with_hanging_indent(0))?;
-        for (number, Step { text, lines }) in (1..).zip(self.steps()) {
+        for (number, step) in (1..).zip(self.steps()) {
             out.print_line("")?;
-            out.print_line(Line::from(format!("{number}. {text}")).with_hanging_indent(3))?;
-            if !lines.is_empty() {
-                out.print_line("")?;
-            }
-            for line in lines {
-                out.write_raw(&format!("{}\n", clean::line(&line)))?;
-            }
+            step.print(number, out)?;
         }
         Ok(())
     }
 
     fn describe_why_no_steps(&self) -> Option<String> {
         let workload = self.used.workload();
+        let has_keel_policy =
+            self.members.all.iter().any(|member| member.setup.keel_policy.is_some());
         match &self.used.support {
             Support::Impossible(why) => Some(format!("Belay cannot update {workload} ({why}).")),
             // Without the operator's settings, nothing shows that it lacks anything.
             Support::Followed if self.is_operator_known && !self.for_operator.is_empty() => None,
-            Support::Followed if self.used.setup.keel_policy.is_some() => None,
+            Support::Followed if has_keel_policy => None,
             Support::Followed => {
                 let status = self.cluster.kubectl("release status");
-                Some(format!("Belay already follows {workload}. See `{status}`"))
+                Some(match self.describe_left_behind() {
+                    Some(others) => format!("Belay already follows {workload}. {others}"),
+                    None => format!("Belay already follows {workload}. See `{status}`"),
+                })
             }
             _ if self.advice.settings.is_empty() => {
                 let why = self.advice.remarks.join(" ");
@@ -170,14 +227,24 @@ impl<'a> Steps<'a> {
         }
     }
 
+    fn describe_left_behind(&self) -> Option<String> {
+        let others = &self.members.left_behind;
+        let steps =
+            self.cluster.kubectl(format!("release outdated {}", others.first()?.workload()));
+        let others = name_all(others.iter().map(|other| other.workload()));
+        Some(format!("The same image runs in {others}, which it does not update. See `{steps}`"))
+    }
+
     fn introduction(&self) -> String {
-        let workload = self.used.workload();
-        let mut sentences =
-            vec![format!("These steps let Belay update {workload}. They need its operator.")];
+        let members = &self.members.all;
+        let names = name_all(members.iter().map(|member| member.workload()));
+        let mut sentences = vec![format!("These steps let Belay update {names}.")];
         if !self.is_operator_known {
             let namespace = &self.used.namespace;
-            sentences
-                .push(format!("If Belay's values have writeNamespaces, add {namespace} to it."));
+            sentences.push(format!(
+                "They need its operator. If Belay's values have writeNamespaces, add {namespace} \
+                 to it."
+            ));
         }
         if !self.are_needs_known {
             sentences.push(
@@ -201,12 +268,23 @@ impl<'a> Steps<'a> {
                 self.used.container
             ));
         }
+        for member in members.iter().skip(1).filter(|member| member.setup.is_suspended) {
+            sentences.push(format!(
+                "If the suspended {} is only the template of a migration, give it no annotations, \
+                 and name it in {} instead.",
+                member.workload(),
+                self.prefix.key(AnnotationKey::Before)
+            ));
+        }
+        sentences.extend(self.describe_left_behind());
         sentences.join(" ")
     }
 
     fn steps(&self) -> Vec<Step> {
-        let mut steps = Vec::from_iter(first_steps::remove_policy(self.used, self.cluster));
+        let members = &self.members.all;
+        let mut steps = Vec::from_iter(first_steps::remove_policies(members, self.cluster));
         steps.extend(first_steps::write_running_tag(self.used, &self.advice));
+        steps.extend(self.for_hook.clone());
         steps.extend(self.for_operator.iter().cloned());
         steps.extend(self.before_joining());
         match self.used.support {
@@ -215,16 +293,14 @@ impl<'a> Steps<'a> {
             _ => steps.extend(self.first_settings()),
         }
 
-        let mut check = format!("release outdated {} --check", self.used.workload());
-        if *self.prefix != AnnotationPrefix::default() {
-            check = format!("{check} --annotation-prefix={}", self.prefix);
-        }
-        steps.push(Step::new("Check that Belay follows it:", [self.cluster.kubectl(check)]));
+        let text = if members.len() == 1 { "it" } else { "each of them" };
+        let checks = members.iter().map(|member| self.check(member));
+        steps.push(Step::new(format!("Check that Belay follows {text}:"), checks));
         steps.extend(self.later_applies());
         steps
     }
 
-    /// What must change before a CronJob can be in a group with other workloads.
+    /// What must change before the members can be in a group with followed workloads.
     fn before_joining(&self) -> Vec<Step> {
         let Some(group) = &self.shared_group else { return Vec::new() };
         let mut steps =
@@ -232,7 +308,7 @@ impl<'a> Steps<'a> {
         if !group.surplus.is_empty() {
             steps.push(Step::new(
                 "Remove the settings that the rest of the group does not have, also from the \
-                 CronJob's file or values:",
+                 workload's file or values:",
                 [self.remove(group.surplus.iter().copied())],
             ));
         }
@@ -242,7 +318,8 @@ impl<'a> Steps<'a> {
     fn end_of_observing(&self) -> Vec<Step> {
         let setup = &self.used.setup;
         let is_in_chart = |key| setup.helm_release.is_some() && setup.in_chart.contains(&key);
-        let mut steps = Vec::from_iter(self.adoption([]));
+        let mut steps = Vec::from_iter(self.adoption(|member| member.support.is_set_up()));
+        let additions = if self.has_additions() { Some(self.values()) } else { None };
 
         let end_of_mode = self.remove([AnnotationKey::Mode]);
         match &setup.helm_release {
@@ -252,9 +329,11 @@ impl<'a> Steps<'a> {
                 let mode = self.prefix.key(AnnotationKey::Mode);
                 let text =
                     format!("End the mode observe: remove {mode} from the release's values.");
+                steps.extend(additions);
                 steps.extend([Step::new(text, []), self.upgrade(release)]);
             }
             Some(release) if is_in_chart(AnnotationKey::Repo) => {
+                steps.extend(additions);
                 steps.extend([
                     self.upgrade(release),
                     Step::new("End the mode observe:", [end_of_mode]),
@@ -274,6 +353,7 @@ impl<'a> Steps<'a> {
                 [end_of_mode],
             )),
         }
+        steps.extend(self.adoption(|member| !member.support.is_set_up()));
         steps
     }
 
@@ -281,13 +361,13 @@ impl<'a> Steps<'a> {
         let setup = &self.used.setup;
         let mut steps = Vec::new();
         if let Some(release) = &setup.helm_release {
-            if self.used.support == Support::Observed {
+            if self.members.all.iter().any(|member| member.support == Support::Observed) {
                 let keys = [AnnotationKey::Mode, AnnotationKey::Repo, AnnotationKey::Range];
                 steps.push(Step::new("End the mode observe:", [self.remove(keys)]));
             }
             let is_complete = setup.in_chart.contains(&AnnotationKey::Repo)
                 && self.used.support != Support::NeedsGroup;
-            if self.advice.is_manual() || self.shared_group.is_some() || !is_complete {
+            if self.advice.is_manual() || self.has_additions() || !is_complete {
                 steps.push(self.values());
             }
             steps.push(self.upgrade(release));
@@ -297,18 +377,40 @@ impl<'a> Steps<'a> {
                 [self.annotate(self.advice.settings.iter())],
             ));
         }
-        steps.extend(self.adoption([self.wait_for_target()]));
+        steps.extend(self.adoption(|_| true));
         steps
     }
 
-    /// The step with `adopt` after these commands, if the workload needs it.
-    fn adoption(&self, before: impl IntoIterator<Item = String>) -> Option<Step> {
-        if !self.used.setup.needs_adoption {
+    /// Whether the steps add settings that a workload with a source may still lack.
+    fn has_additions(&self) -> bool {
+        self.shared_group.is_some() || self.members.all.len() > 1 || self.for_hook.is_some()
+    }
+
+    /// The step with `adopt`, if one of the chosen members needs it.
+    fn adoption(&self, is_chosen: impl Fn(&ImageUse) -> bool) -> Option<Step> {
+        let mut commands = Vec::new();
+        for member in &self.members.all {
+            if !member.setup.needs_adoption || !is_chosen(member) {
+                continue;
+            }
+            let target = quote(&member.setup.target);
+            commands.push(format!("wait --for=create releasetarget/{target} --timeout=1m"));
+            commands.push(format!("release adopt {target} --yes"));
+        }
+        if commands.is_empty() {
             return None;
         }
-        let adopt = self.cluster.kubectl(format!("release adopt {} --yes", self.target()));
+
         let text = "Allow Belay to take the image over from the tool that has set it:";
-        Some(Step::new(text, before.into_iter().chain([adopt])))
+        Some(Step::new(text, commands.into_iter().map(|command| self.cluster.kubectl(command))))
+    }
+
+    fn check(&self, member: &ImageUse) -> String {
+        let mut check = format!("release outdated {} --check", member.workload());
+        if *self.prefix != AnnotationPrefix::default() {
+            check = format!("{check} --annotation-prefix={}", self.prefix);
+        }
+        self.cluster.kubectl(check)
     }
 
     fn later_applies(&self) -> Option<Step> {
@@ -326,14 +428,7 @@ impl<'a> Steps<'a> {
     }
 
     fn values(&self) -> Step {
-        let settings = self.advice.settings.iter().map(|(key, value)| {
-            format!("  {}: {}", self.prefix.key(*key), serde_json::Value::from(value.as_str()))
-        });
-        Step::new(
-            "Add these to the release's values. The key differs between charts, and may be nested, \
-             as in server.podAnnotations. `helm show values CHART` shows it:",
-            ["podAnnotations:".to_owned()].into_iter().chain(settings),
-        )
+        values_step::build(&self.annotation_keys, &self.advice, self.prefix)
     }
 
     fn upgrade(&self, release: &str) -> Step {
@@ -382,15 +477,24 @@ impl<'a> Steps<'a> {
     fn remove(&self, keys: impl IntoIterator<Item = AnnotationKey>) -> String {
         let words: Vec<_> =
             keys.into_iter().map(|key| format!("{}-", self.prefix.key(key))).collect();
-        self.cluster.kubectl(format!("annotate {} {}", self.used.workload(), words.join(" ")))
-    }
-
-    fn wait_for_target(&self) -> String {
-        self.cluster
-            .kubectl(format!("wait --for=create releasetarget/{} --timeout=1m", self.target()))
+        let members: Vec<_> = self.members.all.iter().map(|member| member.workload()).collect();
+        self.cluster.kubectl(format!("annotate {} {}", members.join(" "), words.join(" ")))
     }
 
     fn target(&self) -> String {
         quote(&self.used.setup.target).into_owned()
+    }
+}
+
+/// Makes the advised settings fit all members of a group, which get no updates while they differ.
+fn share_settings(advice: &mut Advice, members: &[&ImageUse]) {
+    advice.settings.retain(|(key, _)| *key != AnnotationKey::Container);
+
+    let gates = AGREED_SETTINGS
+        .into_iter()
+        .filter(|key| *key != AnnotationKey::Mode && !SOURCE_KEYS.contains(key));
+    for key in gates {
+        let present = members.iter().find_map(|member| member.setup.setting(key));
+        advice.settings.extend(present.map(|value| (key, value.to_owned())));
     }
 }

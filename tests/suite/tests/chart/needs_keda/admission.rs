@@ -382,25 +382,24 @@ async fn every_other_change_of_a_scaled_object_is_refused(#[case] write: Write) 
 }
 
 #[rstest]
-#[case::added(Merge(spec(json!({ "template": annotations(json!({ "a.example/b": "c" })) }))), "a.example/b", "annotations={hook.example/,")]
-#[case::removed(Merge(annotations(json!({ "team.example/owner": null }))), "team.example/owner", "annotations={hook.example/,")]
-#[case::label(Merge(json!({ "metadata": { "labels": { "a": "b" } } })), "a", "labels={hook.example/,")]
-#[case::pod(Merge(pod(json!({ "hostPID": true }))), "hostPID", "podFields={tolerations,")]
-#[case::container(replace("containers/0/env/0/value", json!("z")), "env", "containerFields={workingDir,")]
+#[case::added(Merge(spec(json!({ "template": annotations(json!({ "a.example/b": "c" })) }))), "a.example/b", "annotations", "hook.example/")]
+#[case::removed(Merge(annotations(json!({ "team.example/owner": null }))), "team.example/owner", "annotations", "hook.example/")]
+#[case::label(Merge(json!({ "metadata": { "labels": { "a": "b" } } })), "a", "labels", "hook.example/")]
+#[case::pod(Merge(pod(json!({ "hostPID": true }))), "hostPID", "podFields", "tolerations")]
+#[case::container(replace("containers/0/env/0/value", json!("z")), "env", "containerFields", "workingDir")]
 #[tokio::test]
-async fn a_refusal_names_the_key_and_the_command_that_allows_it(
+async fn a_refusal_names_the_key_and_the_values_that_allow_it(
     #[case] write: Write,
     #[case] key: &str,
+    #[case] list: &str,
     #[case] kept: &str,
 ) -> Result<()> {
     let guarded = Guarded::shared().await?;
     let error = guarded.write(&deployment(), &write).await.err().context("it was accepted")?;
     let kube::Error::Api(status) = error.downcast()? else { anyhow::bail!("no answer") };
     let end = format!(
-        "seems to change {key}; to allow that: helm upgrade {RELEASE} \
-         \"${{CHART:?set it to the chart of Belay}}\" -n {} --reset-then-reuse-values \
-         --set 'admissionPolicy.allowMutations.{kept}{key}}}'",
-        guarded.namespace
+        "seems to change {key}; to allow that, merge `admissionPolicy: {{allowMutations: \
+         {{{list}: [{kept:?}, {key:?}]}}}}` into belay.yaml, and upgrade the Helm release {RELEASE}"
     );
     ensure!(status.message.ends_with(&end), "{}", status.message);
     ensure!(status.message.contains("is forbidden: ValidatingAdmissionPolicy '"));

@@ -1,0 +1,107 @@
+//! The choices for a hook that runs the image. Belay's updates would skip it, and it may migrate.
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::{AnnotationKey, Hooks},
+};
+use belay_engine::annotations::LiveContainer;
+use belay_render_rules::{
+    Applier,
+    chart::{Chart, ChartWorkload, Runs},
+};
+
+use super::step::{Step, name_all};
+use crate::facts::outdated::{Advice, ImageUse};
+
+/// A CronJob's name has at most 52 characters. This leaves room for `-migration`.
+const MAX_NAME_CHARS: usize = 42;
+
+/// The step with the choices, and the name of the CronJob that the first choice adds.
+pub(super) struct HookChoice {
+    pub step: Step,
+    pub migration: String,
+}
+
+/// Asks the rules of `belay` whether the `members` would skip one of the `hooks` once they have the
+/// advised settings. Returns `None` if not, or if their settings show a choice already.
+pub(super) fn find(
+    members: &[&ImageUse],
+    advice: &Advice,
+    hooks: &[ChartWorkload],
+    prefix: &AnnotationPrefix,
+) -> Option<HookChoice> {
+    let used = members.first()?;
+    let workload = as_followed(used, members, advice);
+    if workload.leaves_migrations_to_a_person() && !advice.is_manual() {
+        return None;
+    }
+
+    let chart = Chart { workloads: hooks, prefix, release: None, applier: Applier::Helm };
+    let skipped = chart.skipped_hooks(&workload);
+    if skipped.is_empty() {
+        return None;
+    }
+
+    let name = advice.setting(AnnotationKey::Group).unwrap_or(&used.name);
+    let name = format!("{name:.MAX_NAME_CHARS$}");
+    let migration = format!("{}-migration", name.trim_end_matches(['-', '.']));
+    let before = prefix.key(AnnotationKey::Before);
+    let text = format!(
+        "Belay's updates run no Helm hooks, so choose what becomes of {}. The steps below let Belay \
+         run it as a migration before each update. For that, keep the hook only for the first \
+         install, and add this template to the chart. Complete it with the spec of the hook's Job, \
+         without Belay's annotations:",
+        name_all(skipped)
+    );
+    let template = [
+        "apiVersion: batch/v1",
+        "kind: CronJob",
+        &format!("metadata: {{name: {migration}}}"),
+        "spec:",
+        "  suspend: true",
+        "  schedule: \"@yearly\"",
+        "  jobTemplate:",
+        "    spec:",
+    ]
+    .map(str::to_owned);
+
+    let other_choices = vec![
+        format!("If Helm should run the hook, {}.", chart.how_to_deploy_with_helm(&workload)),
+        format!(
+            "If no version needs the hook, add `{}: {}`.",
+            prefix.key(AnnotationKey::Hooks),
+            Hooks::Skip.as_str()
+        ),
+    ];
+    let step = Step::new(text, template)
+        .then(
+            format!("Or leave the hook as it is, and leave out {before} and migrations below:"),
+            [],
+        )
+        .with_list(other_choices);
+    Some(HookChoice { step, migration })
+}
+
+/// One workload that stands for all members after the steps.
+fn as_followed(used: &ImageUse, members: &[&ImageUse], advice: &Advice) -> ChartWorkload {
+    let choices = [AnnotationKey::Before, AnnotationKey::Hooks, AnnotationKey::Approval];
+    let present = members.iter().flat_map(|member| &member.setup.settings);
+    let settings: BTreeMap<_, _> = present
+        .filter(|(key, _)| choices.contains(key))
+        .chain(advice.settings.iter().filter(|(key, _)| *key != AnnotationKey::Container))
+        .map(|(key, value)| (key.to_string(), value.clone()))
+        .collect();
+
+    ChartWorkload {
+        kind: used.kind.as_str().to_owned(),
+        namespace: used.namespace.clone(),
+        name: used.name.clone(),
+        runs: Runs::Always,
+        settings,
+        containers: vec![LiveContainer { name: used.container.clone(), image: used.image.clone() }],
+        argument_images: Vec::new(),
+        is_updated: false,
+    }
+}
