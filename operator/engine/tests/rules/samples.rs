@@ -22,10 +22,27 @@ macro_rules! files {
     };
 }
 
-/// Each sample's name and text, oldest first.
+/// Each sample's name and text.
 const FILES: &[(&str, &str)] = &files![
-    "89f0632", "6aa9ae0", "58a6917", "ee0b590", "2d0a3fd", "0824d14", "528336a", "5fa56b3",
-    "2aa558d", "abb7678", "e93a141", "6c57226", "13b2072", "424fa3e", "c5f1eeb",
+    "89f0632",
+    "6aa9ae0",
+    "58a6917",
+    "ee0b590",
+    "2d0a3fd",
+    "0824d14",
+    "528336a",
+    "5fa56b3",
+    "2aa558d",
+    "abb7678",
+    "e93a141",
+    "6c57226",
+    "13b2072",
+    "424fa3e",
+    "1f34508",
+    "c5f1eeb",
+    "3d56d21",
+    "8c62c9f",
+    "mark-without-start",
 ];
 
 pub(crate) fn samples() -> impl Iterator<Item = (&'static str, Sample)> {
@@ -105,6 +122,19 @@ impl Sample {
             let name = image.asked.split('@').next().unwrap();
             case.store(name, image.digest.as_deref().unwrap_or(&digest('a')));
         }
+        case
+    }
+
+    /// The sample's target `web`, which a pipeline deploys.
+    pub(crate) fn pipeline(&self) -> Case {
+        let mut case = Case::pipeline(&[]);
+        case.now = self.saved.as_second();
+        case.observed.automation.policies = self.all("AutomatedRollbackPolicy");
+
+        *case.releases() = self.all("Release");
+        case.releases().retain(|release| release.spec.config.target_name == "web");
+        *case.rollbacks() = self.all("Rollback");
+        case.rollbacks().retain(|rollback| rollback.spec.to_release_ref.target == "web");
         case
     }
 

@@ -9,10 +9,15 @@ use belay_api::{
     target::{Gate, Note},
 };
 use belay_engine::{
+    Timestamp,
+    driver::DeployState,
     notes::template_change,
     observed::{Fact, SourceAnswer},
     selection::{Pin, Versions},
-    stored::failure_log::{FailureLog, FailureState},
+    stored::{
+        failure_log::{FailureLog, FailureState},
+        pause_owner::PauseClaim,
+    },
 };
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -22,6 +27,7 @@ use crate::{
     availability::on_unavailable,
     case::{Case, DAY, HOUR, at, digest},
     failure_log::crashing,
+    keda::scaled_object,
     samples::{Sample, sample, samples},
 };
 
@@ -53,6 +59,11 @@ fn an_upgrade_loses_no_hold_or_block_and_starts_no_update() {
             let mut case = sample.case(&name);
             case.settings.image_check_skip = true;
             let before = case.status().clone();
+            // Otherwise, a rollout that was under way would miss its deadline.
+            let progressing = find(&before.conditions, "Progressing");
+            if progressing.is_some_and(|condition| condition.reason == "Rolling") {
+                case.complete();
+            }
 
             let steps = case.work(HOUR);
 
@@ -77,8 +88,10 @@ fn an_upgrade_loses_no_hold_or_block_and_starts_no_update() {
 #[case::back_from_above_the_range(sample("2aa558d"), "far")]
 #[case::chosen_between_blocks(sample("2aa558d"), "between")]
 #[case::chosen_and_held(sample("2aa558d"), "kept")]
+#[case::piped_from_an_exported_file(sample("8c62c9f"), "till")]
 fn an_upgrade_keeps_history_blocks_and_holds(#[case] sample: Sample, #[case] name: &str) {
     let mut case = sample.case(name);
+    case.settings.image_check_skip = true;
     let before = case.status().clone();
 
     assert_eq!(case.work(DAY), []);
@@ -305,4 +318,52 @@ fn a_tag_keeps_the_age_that_it_has_reached() {
     case.list_for(HOUR);
 
     assert_eq!(case.live(), format!("{image}@{digest}"));
+}
+
+/// An analysis has failed `v2`, and a policy's Rollback waits for its deployment on GitHub.
+#[rstest]
+fn a_pipelines_rollback_goes_on_and_nothing_starts_twice(
+    #[values("1f34508", "3d56d21")] commit: &str,
+) {
+    let mut case = sample(commit).pipeline();
+    case.template("rollback", &json!({}));
+    let deployment = case.rollbacks()[0].status.clone().unwrap().deployment_id;
+
+    case.outside.state = Some(DeployState::Succeeded);
+    case.reconcile_until_idle();
+
+    let [request] = &case.outside.requests[..] else { panic!("{:?}", case.outside.requests) };
+    assert_eq!((request.attempt, &request.id), (1, &deployment));
+    assert!(request.journal.as_ref().unwrap().left_behind.contains("may still deploy v1"));
+    assert_eq!(case.says("v1", "Active").0, "True/Annotated");
+    assert_eq!(case.says("v2", "AnalysisPassed").0, "False/AnalysisFailed");
+
+    case.work(HOUR);
+    assert_eq!(case.rollbacks().len(), 1);
+    let policy = case.observed.automation.policies[0].status.clone().unwrap();
+    assert_eq!(find(&policy.conditions, "Automated").unwrap().reason, "DisabledByController");
+}
+
+#[test]
+fn a_stored_pause_lasts_until_its_rollout_has_ended() {
+    let sample = sample("3d56d21");
+    let stored: Value = sample.get("ScaledObject", "till");
+    let annotation = |key: &str| stored["metadata"]["annotations"][key].as_str().unwrap();
+    let claim = PauseClaim::parse(annotation("belay.dev/pause-owner")).unwrap();
+    let expires: Timestamp = annotation("belay.dev/pause-expires").parse().unwrap();
+
+    let mut case = sample.case("till");
+    case.settings.image_check_skip = true;
+    case.keda.objects.push(scaled_object("till"));
+    "till".clone_into(&mut case.object().scales_name);
+    let PauseClaim { instance, target, release, since } = &claim;
+    case.claimed(instance, target, release, since.as_second(), expires.as_second());
+
+    assert_eq!(applies(&case.reconcile_until_idle()), []);
+    assert_eq!(case.object().claim.as_ref().unwrap().claim.as_ref(), Some(&claim));
+
+    case.complete();
+    assert_eq!(applies(&case.work(HOUR)), []);
+    assert_eq!(case.object().pauses, []);
+    assert_eq!(case.live(), "registry.example/kiosk/till:4.3.0");
 }

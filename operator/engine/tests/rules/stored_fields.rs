@@ -34,6 +34,10 @@ fn stored_annotations() -> Vec<Stored> {
             let Some(name) = key.strip_prefix("belay.dev/") else { continue };
             let key: AnnotationKey = name.parse().unwrap();
             let text = text.as_str().unwrap().to_owned();
+            // Belay empties an outdated copy of the settings.
+            if key == AnnotationKey::Held && text.is_empty() {
+                continue;
+            }
 
             let row = ANNOTATIONS.iter().find(|(listed, ..)| *listed == key);
             let form = row.map(|(_, form, _)| *form);
