@@ -1,4 +1,4 @@
-//! An upgrade from the last release, with its own operator, chart and CRDs, during a rollout.
+//! Upgrades from earlier releases, each with its own operator, chart and CRDs, during a rollout.
 
 use std::{fs, os::unix::fs::symlink, path::PathBuf};
 
@@ -13,6 +13,7 @@ use belay_suite::{
     programs::beside_test,
 };
 use belay_testkit::operator::{HostedOperator, Installation, chart};
+use rstest::rstest;
 use serde_json::json;
 use tokio::process::Command;
 
@@ -21,16 +22,14 @@ use crate::{
     hosted::{Scope, give_token, values},
 };
 
-const LAST_RELEASE: &str = "1f345084c9bc9418bf113316ca641c8701c6c2d7";
-
-/// Builds that commit's operator in the cache, and returns the folder of its sources.
-async fn build_last_release() -> Result<PathBuf> {
+/// Builds a commit's operator in the cache, and returns the folder of its sources.
+async fn build_operator(commit: &str) -> Result<PathBuf> {
     let components = Components::from_env()?;
     let _lock = components.cache().lock_of("last-release")?;
-    let folder = components.cache().root().join("last-release").join(LAST_RELEASE);
+    let folder = components.cache().root().join("last-release").join(commit);
 
     let mut git = Command::new("git");
-    git.current_dir(belay_dist::root()).args(["archive", LAST_RELEASE]);
+    git.current_dir(belay_dist::root()).args(["archive", commit]);
     let archive =
         stdout(&mut git).await.context("in a shallow clone, run git fetch --unshallow")?;
     // The files get the time of the commit, so a second run compiles nothing.
@@ -39,7 +38,7 @@ async fn build_last_release() -> Result<PathBuf> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(&folder).env("CARGO_INCREMENTAL", "0");
     cargo.args(["build", "--locked", "--workspace", "--bin=belay-operator", "--target-dir=target"]);
-    // That commit optimises this crate, which takes longer than it saves here.
+    // These commits optimise this crate, which takes longer than it saves here.
     cargo.arg("--config=profile.dev.package.belay-workload.opt-level=0");
     stdout(&mut cargo).await?;
     Ok(folder)
@@ -51,9 +50,14 @@ async fn stdout(command: &mut Command) -> Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
+#[rstest]
+#[case::version_0_7("1f345084c9bc9418bf113316ca641c8701c6c2d7")]
+#[case::version_0_8("3d56d210b548c5929bae3ea29a94c6c989126a40")]
 #[tokio::test]
-async fn this_version_finishes_the_rollout_that_the_last_release_began() -> Result<()> {
-    let earlier = build_last_release().await?;
+async fn this_version_finishes_the_rollout_that_an_earlier_one_began(
+    #[case] commit: &str,
+) -> Result<()> {
+    let earlier = build_operator(commit).await?;
     let bed = Bed::apart("upgrade").await?;
     let cluster = bed.world.cluster;
     // The earlier chart brings its own CRDs.

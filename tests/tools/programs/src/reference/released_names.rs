@@ -1,4 +1,4 @@
-//! Checks that every name which an earlier version offered still exists.
+//! Checks that every name in the released docs still exists, unless the changelog says it is gone.
 //!
 //! `tests/compatibility/names.txt` lists the names under headings that say where they are used.
 
@@ -14,6 +14,9 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{exits, metrics, plugin};
+
+/// Options and verbs that are not meant for users, and that the docs do not show.
+const INTERNAL: [&str; 3] = ["demo-fail-after", "demo-repair-after", "__complete"];
 
 /// Names by their heading.
 #[derive(Default)]
@@ -77,6 +80,10 @@ impl Names {
 
     fn add_command(&mut self, heading: &str, command: &Command) {
         for argument in command.get_arguments() {
+            if argument.get_long().is_some_and(|long| INTERNAL.contains(&long)) {
+                continue;
+            }
+
             let aliases = argument.get_all_aliases().unwrap_or_default();
             for long in aliases.into_iter().chain(argument.get_long()) {
                 self.add(heading, format!("--{long}"));
@@ -89,7 +96,7 @@ impl Names {
             }
         }
 
-        for verb in command.get_subcommands() {
+        for verb in command.get_subcommands().filter(|verb| !INTERNAL.contains(&verb.get_name())) {
             for name in verb.get_all_aliases().chain([verb.get_name()]) {
                 self.add(heading, name);
             }
@@ -145,14 +152,39 @@ impl Names {
         }
     }
 
-    fn missing_from(&self, other: &Self) -> Vec<String> {
+    /// The names that `other` lacks, and whose removal the changelog does not announce.
+    fn missing_from(&self, other: &Self, changelog: &str) -> Vec<String> {
+        // A line may end anywhere in a sentence.
+        let changelog = changelog.split_whitespace().collect::<Vec<_>>().join(" ");
+
         let mut missing = Vec::new();
         for (heading, names) in &self.0 {
             let kept = other.0.get(heading).cloned().unwrap_or_default();
-            missing.extend(names.difference(&kept).map(|name| format!("{heading}: {name}")));
+            for name in names.difference(&kept) {
+                if !announcement(heading, name).is_some_and(|words| changelog.contains(&words)) {
+                    missing.push(format!("{heading}: {name}"));
+                }
+            }
         }
         missing
     }
+}
+
+/// The words with which the changelog announces that a name is gone. There are none for a field of
+/// a CRD, because users have stored it.
+fn announcement(heading: &str, name: &str) -> Option<String> {
+    let crds = crd::all(&AnnotationPrefix::default());
+    let first_word = heading.split(' ').next();
+    if crds.iter().any(|crd| first_word == Some(&crd.spec.names.kind)) {
+        return None;
+    }
+
+    let name = match heading {
+        "annotations" => format!("belay.dev/{name}"),
+        "values of the chart" => name.trim_start_matches('.').to_owned(),
+        _ => name.split_once(": ").map_or(name, |(metric, _type)| metric).to_owned(),
+    };
+    Some(format!("`{name}` is gone"))
 }
 
 impl fmt::Display for Names {
@@ -182,9 +214,14 @@ fn no_released_name_is_gone() {
     let file = path("tests/compatibility/names.txt");
     let released = Names::parse(&fs::read_to_string(&file).unwrap());
     let offered = Names::offered();
+    let changelog = fs::read_to_string(path("CHANGELOG.md")).unwrap();
 
-    let gone = released.missing_from(&offered);
-    assert!(gone.is_empty(), "users rely on these names, so keep them working: {gone:#?}");
+    let gone = released.missing_from(&offered, &changelog);
+    assert!(
+        gone.is_empty(),
+        "users rely on these names. Keep them working, or write into the changelog that \
+         \"`NAME` is gone\" and what to do instead: {gone:#?}"
+    );
 
     if env::var_os("BELAY_RECORD").is_some() {
         fs::write(&file, offered.to_string()).unwrap();
@@ -202,5 +239,21 @@ fn no_released_name_is_gone() {
 )]
 #[case::newly_required("# Rollback v1alpha1\n.spec: object", "Rollback v1alpha1: .spec: object")]
 fn a_name_that_is_gone_is_reported(#[case] released: &str, #[case] gone: &str) {
-    assert_eq!(Names::parse(released).missing_from(&Names::offered()), [gone]);
+    assert_eq!(Names::parse(released).missing_from(&Names::offered(), ""), [gone]);
+}
+
+#[rstest]
+#[case::an_option("# belay\n--lenient", "`--lenient` is\n  gone. Leave it out.", true)]
+#[case::an_annotation("# annotations\nlazy", "`belay.dev/lazy` is gone.", true)]
+#[case::a_value("# values of the chart\n.rbac.lazy", "`rbac.lazy` is gone.", true)]
+#[case::a_metric("# metrics\nbelay_naps: counter", "`belay_naps` is gone.", true)]
+#[case::only_mentioned("# belay\n--lenient", "Add `--lenient`.", false)]
+#[case::a_stored_field("# Rollback v1alpha1\n.spec.lazy: string", "`.spec.lazy` is gone.", false)]
+fn a_name_may_go_if_the_changelog_says_so_and_nobody_has_stored_it(
+    #[case] released: &str,
+    #[case] changelog: &str,
+    #[case] may_go: bool,
+) {
+    let gone = Names::parse(released).missing_from(&Names::offered(), changelog);
+    assert_eq!(gone.is_empty(), may_go, "{gone:?}");
 }

@@ -46,7 +46,7 @@ pub(crate) enum Group {
     /// The chart's operator and real pods on a real kubelet. Needs root, cgroups v1 and Debian's
     /// apt.
     Node,
-    /// An upgrade from the last release, which it compiles. Needs a clone with its history.
+    /// Upgrades from two earlier releases, which it compiles. Needs a clone with its history.
     Upgrade,
     /// The demo, with and without KEDA and Argo Rollouts. Needs Go.
     Demo,
