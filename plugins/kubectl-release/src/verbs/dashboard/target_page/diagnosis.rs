@@ -43,6 +43,15 @@ impl PageInputs<'_> {
         let steps = steps.collect();
 
         let state = assessment.state;
+        // A target that is well must not say that nobody is needed while its group fails.
+        if state == State::Ready
+            && let Some(member) = FailingMember::find(self.snapshot, state, self.options.now)
+        {
+            let heading = Badge::new(Icon::Bad, member.headline());
+            let sentences = vec![sentence(&member.assessment.line)];
+            return DiagnosisText { heading, sentences, steps };
+        }
+
         let mut sentences = Vec::new();
         if diagnosis.has_no_ready_pod {
             sentences.push(NO_POD_IS_READY.to_owned());
@@ -113,8 +122,12 @@ impl PageInputs<'_> {
         warnings.extend(self.view.stale_note());
 
         let member = FailingMember::find(snapshot, assessment.state, self.options.now);
-        let mut remarks =
-            Vec::from_iter(member.as_ref().map(|member| Badge::new(Icon::Bad, member.to_string())));
+        let mut remarks = Vec::new();
+        if let Some(member) = &member
+            && assessment.state != State::Ready
+        {
+            remarks.push(Badge::new(Icon::Bad, member.to_string()));
+        }
         remarks.extend(warnings.into_iter().map(|text| Badge::new(Icon::Warn, text)));
         for remark in &diagnosis.remarks {
             if remark.note == Some(Note::MemberFails) && member.is_some() {

@@ -1,10 +1,13 @@
-use belay_api::shell::ClusterFlags;
+use belay_api::{reasons::TargetReadyReason, shell::ClusterFlags, target::Note};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
 use super::{super::html::render, *};
 use crate::{
-    facts::snapshot::{Fact, Object, UnknownReason},
+    facts::{
+        diagnosis::tests::{NOW, Scene, at},
+        snapshot::{Fact, Group, ListedTarget, Object, UnknownReason},
+    },
     print::Style,
 };
 
@@ -90,6 +93,21 @@ pub(crate) fn diagnosis_on_page(snapshot: &Snapshot, now: jiff::Timestamp) -> St
 pub(crate) fn state_on_page(snapshot: &Snapshot, now: jiff::Timestamp) -> [String; 3] {
     let page = TargetPage::new(snapshot, None, &DisplayOptions { now, ..options() });
     [page.state.tone.to_owned(), page.state.text, page.diagnosis.unwrap().heading.tone.to_owned()]
+}
+
+#[test]
+fn the_page_of_a_ready_target_begins_with_the_member_that_fails() {
+    let failing = Scene::new(TargetReadyReason::Ready).note(Note::CrashLoop, "it crashes");
+    let Fact::Known(Some(mut worker)) = failing.snapshot().target else { unreachable!() };
+    worker.value.metadata.name = Some("worker".to_owned());
+    let members = Fact::Known(vec![ListedTarget::new(worker)]);
+    let group = Some(Group { name: "shop".to_owned(), members });
+    let snapshot = Snapshot { group, ..Scene::new(TargetReadyReason::Ready).snapshot() };
+
+    let diagnosis = diagnosis_on_page(&snapshot, at(NOW));
+
+    let expected = "worker, a member of its group, is failing: It crashes";
+    assert!(diagnosis.starts_with(expected), "{diagnosis}");
 }
 
 #[test]
