@@ -17,7 +17,7 @@ use belay_render_rules::{
     forecast::Drift,
     format_values,
     history::History,
-    is_secret, jobs,
+    hooks, is_secret, jobs,
     owners::{KeepField, is_controller},
     refusal::Refusal,
     replicas::{self, AutoscalerSearch},
@@ -398,9 +398,9 @@ impl<'a> Upgrade<'a> {
             };
 
         let mut findings = Vec::new();
-        for hook in
-            self.record.hooks_with_chart_image.iter().flat_map(|hook| chart::readable_objects(hook))
-        {
+        let hooks = self.record.hooks_with_chart_image.iter();
+        let hooks = hooks.flat_map(|hook| chart::readable_objects(hook));
+        for hook in hooks.filter(|hook| !runs_only_at_install(hook)) {
             let mut images = jobs::images(&hook).into_iter().map(|container| container.image);
             let skewed = images.find(|image| {
                 jobs::is_skewed(image, rendered.as_deref(), &container.image)
@@ -422,6 +422,12 @@ impl<'a> Upgrade<'a> {
         }
         findings
     }
+}
+
+/// Such a hook has ended before the first update.
+fn runs_only_at_install(hook: &Value) -> bool {
+    let phases = hook["metadata"]["annotations"][hooks::ANNOTATION].as_str().unwrap_or_default();
+    phases.split(',').all(|phase| phase.trim().ends_with("-install"))
 }
 
 impl Guards {
