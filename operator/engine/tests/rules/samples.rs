@@ -41,7 +41,7 @@ const FILES: &[(&str, &str)] = &files![
     "1f34508",
     "c5f1eeb",
     "3d56d21",
-    "8c62c9f",
+    "d819710",
     "mark-without-start",
 ];
 
