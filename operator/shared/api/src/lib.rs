@@ -4,9 +4,8 @@
 //! Rules that the API server can enforce are part of the CRDs ([`crd::all`]): lengths, patterns,
 //! list keys, defaults and CEL. The operator enforces rules that involve several objects.
 //!
-//! Every set of values is an enum. An enum that may get new values is `#[non_exhaustive]`, and has
-//! methods that tell programs how to treat each value. A status may hold values from a newer
-//! operator, so status fields use [`Open`].
+//! Every set of values is an enum, with methods that say how to treat each value. A status may hold
+//! values from a newer operator, so status fields use [`Open`].
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 

@@ -5,7 +5,6 @@ pub(crate) const TARGET_PLACEHOLDER: &str = "{t}";
 
 /// Something that a person can do next: a command, or a sentence that says what to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NextStep {
     /// Shows why the target does not move.
     Why,

@@ -245,7 +245,6 @@ named_values! {
 named_values! {
     "reason of AtFault";
     /// Reasons of a Release's [`AtFault`](crate::conditions::AT_FAULT).
-    #[non_exhaustive]
     pub enum AtFaultReason {
         /// False: somebody changed the pod template during the update, and this version's pods from
         /// before that change still worked.
@@ -272,7 +271,6 @@ named_values! {
 named_values! {
     "reason of ApprovalRequested";
     /// Reasons of a Release's [`ApprovalRequested`](crate::conditions::APPROVAL_REQUESTED).
-    #[non_exhaustive]
     pub enum ApprovalRequestedReason {
         /// True: its images exist, and Belay has asked for an approval.
         Approval = "Approval" => [Status],

@@ -261,7 +261,6 @@ macro_rules! table {
         $crate::values::named_values! {
             $noun;
             $(#[$attribute])+
-            #[non_exhaustive]
             pub enum $name {
                 $( $(#[doc = $doc])+ $([$mark])? $variant = $value $(=> [$($next),+])?, )+
             }

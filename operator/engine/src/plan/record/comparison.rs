@@ -207,8 +207,9 @@ pub(super) fn copy_finding(
         AtFaultReason::OtherContainerFailed => {
             format!("another image's container failed: {release}")
         }
-        // The only finding that is left is `TemplateChanged`.
-        _ => "only the pods of a later change to the pod template failed".to_owned(),
+        AtFaultReason::TemplateChanged => {
+            "only the pods of a later change to the pod template failed".to_owned()
+        }
     };
     let at_fault = ConditionStatus::from(*finding == AtFaultReason::DidWorse);
     put_condition(&mut status.conditions, *finding, at_fault, &message, now);

@@ -24,7 +24,6 @@ use crate::{
 
 /// What `kubectl release status` says about the best candidate at a gate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Attention {
     /// It says nothing, and treats the next lower candidate as the best.
     Ignored,

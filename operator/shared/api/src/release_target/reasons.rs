@@ -227,7 +227,6 @@ named_values! {
     "note";
     /// Notes on a ReleaseTarget: warnings that do not stop updates. Each is a condition that is
     /// present only while true, with its type as its reason.
-    #[non_exhaustive]
     pub enum Note {
         /// An admission webhook or policy changed the image that Belay applied, and Belay accepts
         /// the result.
