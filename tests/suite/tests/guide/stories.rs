@@ -4,6 +4,7 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
 use belay_suite::{
     guide::{bed::Bed, session::top},
     helms::Major,
@@ -12,8 +13,10 @@ use belay_testkit::{
     argo,
     cluster::{Options, PrivateCluster, pki::Authority},
     keda::Keda,
+    webhook::Webhook,
 };
 use rstest::rstest;
+use serde_json::{Value, json};
 
 /// The files of a story, after the beginning that all stories share.
 pub(super) fn read(names: &[&str]) -> Result<String> {
@@ -116,6 +119,25 @@ async fn a_rollback_works_once_its_denial_is_lifted() -> Result<()> {
     let text = read(&["unsigned", "denied-rollback"])?;
     let played = bed.play_with("denied", &text, Major::Four, "").await;
     played.map(drop).with_context(|| bed.trouble())
+}
+
+/// The story changes the operator's values, so it needs a cluster of its own.
+#[tokio::test]
+async fn the_printed_values_allow_what_a_webhook_adds_to_an_update() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::installed_in(private.cluster, &[]).await?;
+
+    let namespace = "shop-edited-update-4";
+    private.cluster.tool(Binary::Kubectl)?.args(["create", "namespace", namespace]).ok().await?;
+    let note_image = |deployment: &Value| {
+        let template = &deployment["spec"]["template"];
+        let mut annotations = template["metadata"]["annotations"].clone();
+        annotations["checks.example/image"] = template["spec"]["containers"][0]["image"].clone();
+        json!([{ "op": "add", "path": "/spec/template/metadata/annotations", "value": annotations }])
+    };
+    let _webhook = Webhook::start(private.cluster, namespace, note_image).await?;
+
+    play(&bed, "edited-update", Major::Four).await
 }
 
 #[tokio::test]
