@@ -25,12 +25,15 @@ $ helm package "$CHART" --destination target/dist && CHART=$(echo "$PWD"/target/
 ```
 "#;
 
-const CHANGES_ONLY_WHAT_HAS_ASKED: &str = "```console
+/// The API server needs about a second to load a new admission policy, and Helm may be faster.
+const CHANGES_ONLY_WHAT_HAS_ASKED: &str = r#"```console
 $ operator=system:serviceaccount:belay-system:belay-operator
-$ ! kubectl annotate deployment belay-operator -n belay-system belay.dev/repo=a/b --dry-run=server --as $operator
+$ annotate="kubectl annotate deployment belay-operator -n belay-system belay.dev/repo=a/b --dry-run=server --as $operator"
+$ timeout 60 sh -c "while $annotate; do :; done"
+…
 … the operator may change only workloads that have an annotation belay.dev/*
 ```
-";
+"#;
 
 /// The part of a page from `start` up to `end`.
 fn between<'t>(text: &'t str, start: &str, end: &str) -> Result<&'t str> {
