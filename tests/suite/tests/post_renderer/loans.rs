@@ -106,7 +106,8 @@ const NEEDS_THE_FLAG: Step = Warns("if you need to undo this upgrade");
     Upgrade("5 stuck", DEFAULT, "till:2.0.0/5"), Kubectl("wait deployment/till --for=condition=Progressing"), UPDATE,
     Upgrade("7 stuck", "--post-renderer belay --post-renderer-args=--strict --wait=legacy --dry-run=server", "till:2.1.0/5"),
     Warns("the version that belay keeps, 2.1.0, is still rolling out"),
-    Upgrade("7 stuck", STRICT, "till:2.1.0/7"), Silent, LENT, UNDO, Live("till:2.0.0/5"),
+    // Whether this one hints at the rollout depends on times that have only whole seconds.
+    Upgrade("7 stuck", STRICT, "till:2.1.0/7"), LENT, UNDO, Live("till:2.0.0/5"),
 ])]
 #[case::ownership_selects_the_container(&[
     Upgrade("5 proxy", DEFAULT, "till:2.0.0/5"), UPDATE, Upgrade("7 proxy", STRICT, "till:2.1.0/7"), Silent, LENT,
