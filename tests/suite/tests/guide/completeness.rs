@@ -92,15 +92,13 @@ fn what_is_supported_is_what_tests_run_against() -> Result<()> {
         row.with_context(|| format!("no row {of}"))
     };
     let default = Components::for_kubernetes(Some(belay_components::DEFAULT_KUBERNETES))?;
-    let newest = Components::for_kubernetes(Some("source"))?;
     for (of, component) in [
         ("Kubernetes", Component::Kubernetes),
         ("Helm 3", Component::Helm3),
         ("Helm 4", Component::Helm4),
         ("KEDA", Component::Keda),
     ] {
-        let version = format!("{} | {}", default.version(component)?, newest.version(component)?)
-            .replace('v', "");
+        let version = default.version(component)?.replace('v', "");
         ensure!(row(of)?.ends_with(&format!("| {version} |")), "{}, not {version}", row(of)?);
     }
     for (of, file, before, after) in [
