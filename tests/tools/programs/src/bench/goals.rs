@@ -110,7 +110,7 @@ pub const FIGURES: [Figure; 65] = [
         at_most: 1.0,
         measure: Measure::Seconds(operator::pause_adds),
     },
-    // What the operator grows from the 50th to the 300th release of one target.
+    // What the operator grows from the 120th to the 300th release of one target.
     Figure {
         name: "operator/releases-memory",
         at_most: 3.0,

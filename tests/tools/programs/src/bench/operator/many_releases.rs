@@ -9,13 +9,14 @@ use super::{
     scene::{Scene, repo},
 };
 
-/// By then the target has as many Releases as it keeps.
-const FIRST_COUNTED: u32 = 50;
+/// By then the target has as many Releases as it keeps, and GitHub's page of 100 releases is full.
+/// Until then the buffers for that page grow with it.
+const FIRST_COUNTED: u32 = 120;
 const LAST: u32 = 300;
 /// GitHub's answer about a release with notes and assets has about this size.
 const NOTES_BYTES: usize = 15_000;
 
-/// How many bytes the operator grows from the 50th to the 300th release of one target.
+/// How many bytes the operator grows from the 120th to the 300th release of one target.
 pub fn releases_memory() -> Result<Vec<f64>> {
     wait::block_on(async {
         let scene = Scene::start(size(1, &["--poll-interval", "1s"])).await?;
