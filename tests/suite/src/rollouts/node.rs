@@ -54,7 +54,8 @@ pub const SCENARIOS: [Scenario; 12] = [
         "It is Ready for 20 seconds in each round, then exits.",
         Fate::CrashLater,
         BakeFailed,
-        &["exit code 1 (Error)", "3 restarts"],
+        // It fails at its third restart, or earlier if the kubelet delays that for 30 seconds.
+        &["exit code 1 (Error)", " restarts"],
     ),
     scenario(
         "out-of-memory",
