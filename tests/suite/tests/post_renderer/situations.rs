@@ -99,7 +99,8 @@ const UPDATE_AGAIN: Step = In(
     In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Like(ClientSide), Forget("upgrade --set lag=8"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
     In(&[ServerSide], &[Forget("upgrade --set lag=8 --force-conflicts"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Guide("if-you-forget-the-post-renderer")]),
     Run("upgrade --set image.tag=1.9.0"), Decides(Web, "preserve"), Refused("error"), Says("would go on running"), Record("2 deployed"),
-    Client(&[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]), Server(&[Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
+    In(&[Helm3, ClientSide, Helm3ThenHelm4, Migrated], &[Image(Web, "1.0.0 by helm/U, stored 1.0.0")]),
+    In(&[ServerSide], &[Image(Web, "1.0.0 by helm/A, stored 1.0.0")]),
 ])]
 // The same chart with the same values, twice.
 #[case::image_unchanged(ServerSide, &[
