@@ -49,7 +49,7 @@ pub struct Intent {
     pub precondition: Precondition,
     /// The workload's generation before the apply.
     pub generation: i64,
-    /// One for each followed container.
+    /// One for each followed container, and for each other one whose image only Belay owns.
     pub images: Vec<IntendedImage>,
     /// The value of the `release` annotation.
     pub release: String,

@@ -10,8 +10,8 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::support::{
-    REPO, events, live, polls, roll, stalled, target, wait_for_event, wait_for_release,
-    wait_for_target, wait_until_unstalled,
+    REPO, ask_for, ended, events, live, polls, roll, rollback, stalled, target, wait_for_event,
+    wait_for_release, wait_for_target, wait_until_unstalled,
 };
 
 /// A Deployment with an init container and two containers of the repository, and a sidecar of
@@ -88,6 +88,41 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
     })
     .await?;
     assert!(message.contains("worker") && message.contains("init:migrate"), "{message}");
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn a_container_that_is_left_out_later_keeps_its_image() -> Result<()> {
+    let bed = Bed::new("narrowed").await?;
+    bed.release("v1.0.0").await?;
+    bed.create(&several(&bed, "app, init:migrate, worker"), "helm").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+
+    bed.annotate("web", "container", json!("app")).await?;
+    wait_for_target(&bed, "web", "following only app", |status| {
+        (status.containers == ["app"]).then_some(())
+    })
+    .await?;
+    let kept = bed.image("1.1.0");
+    let with_app = |tag| {
+        let app = bed.image(tag);
+        ["sidecar.example/wait:3", &kept, &app, "sidecar.example/proxy:7", &kept].map(str::to_owned)
+    };
+
+    bed.release("v1.2.0").await?;
+    bed.wait_for_healthy("web", "v1.2.0").await?;
+    assert_eq!(images(&bed).await?, with_app("1.2.0"));
+
+    ask_for(&bed, rollback("back", ""), |_| {}).await?;
+    ended(&bed, "back", "DeploymentSucceeded").await?;
+    assert_eq!(images(&bed).await?, with_app("1.1.0"));
+
+    bed.release("v1.3.0").await?;
+    bed.wait_for_healthy("web", "v1.3.0").await?;
+    assert_eq!(images(&bed).await?, with_app("1.3.0"));
     operator.stop().await
 }
 

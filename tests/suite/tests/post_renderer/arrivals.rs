@@ -144,7 +144,9 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 #[case::exhaustive_a_container_is_left_out(IMAGES, &[
     Upgrade("7.1.0 side", DEFAULT, "scale:7.1.0 scale:7.1.0"), update!("7.4.0", "7.4.0"),
     Refuses("7.2.0 side narrow", DEFAULT, "would no longer follow that container"),
-    Conflicts("7.4.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.4.0"), update!("7.6.0"),
+    Conflicts("7.4.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.4.0"),
+    // The operator goes on applying an image as long as nobody else owns it.
+    Client(&[update!("7.6.0", "7.4.0")]), Server(&[update!("7.6.0")]),
     Upgrade("7.5.0 side narrow", DEFAULT, "scale:7.6.0 scale:7.5.0"), Warns("`belay.dev/container: app,side`"),
 ])]
 #[case::a_new_member(IMAGES, &[

@@ -11,9 +11,9 @@ use super::ImageChange;
 use crate::{
     annotations::is_gitops,
     history::{attempts, name},
-    observed::{RefusalCause, RefusedApply},
+    observed::{ContainerState, RefusalCause, RefusedApply},
     plan::{
-        Intent, StageOutcome,
+        IntendedImage, Intent, StageOutcome,
         common::denial,
         findings::{Findings, Progress, Stall, gitops_message},
         pause,
@@ -82,8 +82,9 @@ pub(super) fn build_intent(
     };
 
     let workload = target.workload;
-    // Server-side apply would put the containers into the order of the request.
     let mut images = change.images.clone();
+    images.extend(images_to_keep(target, &change.images));
+    // Server-side apply would put the containers into the order of the request.
     images.sort_by_key(|image| {
         workload.containers.iter().position(|container| container.live.name == image.container)
     });
@@ -97,6 +98,20 @@ pub(super) fn build_intent(
         attempt: change.rollback.map(|attempt| attempt.number),
         rollback_uid: rollback.and_then(|rollback| rollback.metadata.uid.clone()),
     })
+}
+
+/// The live images of containers that Belay no longer follows, and that nobody else owns yet. An
+/// apply without them would remove those images, so the API server would refuse it.
+fn images_to_keep(target: &Target<'_>, intended: &[IntendedImage]) -> Vec<IntendedImage> {
+    let mut kept = Vec::new();
+    for ContainerState { live, owners } in &target.workload.containers {
+        let is_intended = intended.iter().any(|image| image.container == live.name);
+        let is_only_belays = matches!(&owners[..], [owner] if target.is_belay(owner));
+        if is_only_belays && !is_intended {
+            kept.push(IntendedImage { container: live.name.clone(), image: live.image.clone() });
+        }
+    }
+    kept
 }
 
 /// The last refusal of this apply, unless the workload's spec has changed since. `rollback` is the
