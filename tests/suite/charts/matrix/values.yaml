@@ -3,6 +3,8 @@ image:
   tag: ""
 # Whether Belay is asked to follow the workload.
 follow: true
+# Whether the workload says that its updates need no hook. `belay` refuses a migration hook otherwise.
+skipHooks: true
 # A value that only the ConfigMap shows.
 lag: "5"
 # No pods: nothing here is about them, and a rollout shows in ReplicaSets all the same. `none` drops the line.

@@ -23,17 +23,19 @@ async fn exhaustive_an_upgrade_hook_is_named_before_the_first_update(
     #[values(Major::Three, Major::Four)] major: Major,
 ) -> Result<()> {
     let scene = Scene::new().await?;
-    let run =
-        async |verb| Cli::new(scene.cluster, &scene.namespace, &[verb, "web"]).run().await.ok();
-    scene.helm(major, "install", "--set jobs=true --post-renderer belay").await?.ok()?;
+    let run = async |verb| Cli::new(scene.cluster, &scene.namespace, &[verb, "web"]).run().await;
+    // Without the post-renderer, nothing refuses a chart that does not say who migrates.
+    scene.helm(major, "install", "--set jobs=true,skipHooks=false").await?.ok()?;
     scene.target().await?;
-    for verb in ["doctor", "why"] {
-        has(&run(verb).await?, &["Helm hook Job migrate", "belay.dev/before"])?;
-    }
+
+    let hook = ["Helm hook Job migrate", "belay.dev/before"];
+    has(&run("doctor").await.ended(Exit::Bad)?, &hook)?;
+    has(&run("why").await.ok()?, &hook)?;
+
     let before = json!({ "metadata": { "annotations": { "belay.dev/before": "migrate" } } });
     scene.deployments()?.patch("web", &PatchParams::default(), &Patch::Merge(before)).await?;
     for verb in ["doctor", "why"] {
-        let shown = run(verb).await?;
+        let shown = run(verb).await.ok()?;
         ensure!(!shown.contains("Helm hook"), "{shown}");
     }
     Ok(())

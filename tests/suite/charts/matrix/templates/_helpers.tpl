@@ -12,7 +12,9 @@ metadata:
     belay.dev/repo: acme/web
     belay.dev/image: registry.example/web
     belay.dev/container: app
+    {{- if .values.skipHooks }}
     belay.dev/hooks: skip
+    {{- end }}
   {{- end }}
 spec:
   {{- include "matrix.spec" (dict "name" "web" "values" .values "chart" .chart) | nindent 2 }}
