@@ -3,7 +3,8 @@ image:
   tag: ""
 # Whether Belay is asked to follow the workload.
 follow: true
-# Whether the workload says that its updates need no hook. `belay` refuses a migration hook otherwise.
+# Whether the workload says that its updates need no hook. `belay` refuses a migration hook
+# otherwise.
 skipHooks: true
 # A value that only the ConfigMap shows.
 lag: "5"
