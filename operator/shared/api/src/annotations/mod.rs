@@ -170,6 +170,36 @@ named_values! {
     }
 }
 
+named_values! {
+    "post-renderer";
+    /// Which post-renderer Helm runs with, if that is not `belay`.
+    pub enum PostRenderer {
+        /// Helm runs without one.
+        None = "none",
+    }
+}
+
+named_values! {
+    "result of the check";
+    /// What `belay` has seen in the chart of a workload. A hook here is any Job or pod that an
+    /// upgrade runs with the application's image, and that an update would skip.
+    pub enum Checked {
+        /// The chart has no such hook.
+        NoHook = "no-hook",
+        /// The chart has such a hook.
+        Hook = "hook",
+        /// `belay` could not tell.
+        NotSeen = "not-seen",
+    }
+}
+
+impl Checked {
+    /// Any value shows that `belay` has run, but one of a later version says nothing about hooks.
+    pub fn from_annotation(value: &str) -> Self {
+        value.parse().unwrap_or(Self::NotSeen)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use rstest::rstest;

@@ -5,6 +5,8 @@
 
 mod last_apply;
 mod managers;
+mod may_differ;
+mod migrator;
 mod problem;
 mod read;
 mod repo;
@@ -21,6 +23,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use self::{
     last_apply::{LAST_APPLIED, LastApply},
     managers::Adopt,
+    may_differ::MayDiffer,
+    migrator::Migrator,
     problem::AnnotationProblem,
     read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations, target_name},
     repo::{InvalidRepo, RepoSlug},
@@ -34,6 +38,9 @@ pub use crate::{
     managers::{DeploymentTools, is_kubectl_apply},
 };
 
+/// The annotation with which Helm marks each object of a Helm release.
+pub const HELM_RELEASE_NAME: &str = "meta.helm.sh/release-name";
+
 /// The post-renderer copies settings from a pod template to its workload, and the annotation
 /// `copies` says why those copies are gone. This is its value after an upgrade without the
 /// post-renderer. The settings are then only in the pod template, and Belay reads them there.
@@ -44,8 +51,10 @@ pub const COPIES_LEFT: &str = "left";
 
 /// The annotations that Belay's programs write on a workload. One that is missing here counts as
 /// unknown, and stops updates.
-pub const OWN_ANNOTATIONS: [AnnotationKey; 8] = [
+pub const OWN_ANNOTATIONS: [AnnotationKey; 10] = [
     AnnotationKey::Release,
+    AnnotationKey::Followed,
+    AnnotationKey::Checked,
     AnnotationKey::HelmUpgrade,
     AnnotationKey::Piped,
     AnnotationKey::Kept,

@@ -7,13 +7,14 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{AnnotationKey, Approval, DefaultValue, Hooks, ImageCheck, Mode},
+    annotations::{AnnotationKey, Approval, DefaultValue, Hooks, ImageCheck, Mode, PostRenderer},
     limits,
     names::is_dns1123_subdomain,
 };
 
 use super::{
-    AnnotationProblem, Hold, Source, TargetSettings, Windows, managers, unknown_annotations,
+    AnnotationProblem, Hold, MayDiffer, Migrator, Source, TargetSettings, Windows, managers,
+    unknown_annotations,
 };
 use crate::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
@@ -161,7 +162,7 @@ struct ChosenContainers {
 struct GateSettings {
     approval: Option<Approval>,
     window: Option<Windows>,
-    skips_hooks: bool,
+    has_no_post_renderer: bool,
     /// These are kept apart from all other problems, because they must not stop a rollback.
     problems: Vec<AnnotationProblem>,
 }
@@ -273,7 +274,8 @@ impl<'a> AnnotationReader<'a> {
             adopt,
             group,
             before,
-            skips_hooks: gates.skips_hooks,
+            migrator: Migrator::from_annotations(|key| self.value(key)),
+            has_no_post_renderer: gates.has_no_post_renderer,
         })
     }
 
@@ -512,12 +514,15 @@ impl<'a> AnnotationReader<'a> {
             self.reject(AnnotationKey::Approval, "digests are neither minor nor major; use all");
         }
         let window = self.parse(AnnotationKey::Window, str::parse::<Windows>);
-        let hooks = self.parse_choice::<Hooks>(AnnotationKey::Hooks);
+        let post_renderer = self.parse_choice::<PostRenderer>(AnnotationKey::PostRenderer);
+        // These two are parsed only for their problems.
+        self.parse_choice::<Hooks>(AnnotationKey::Hooks);
+        self.parse(AnnotationKey::MayDiffer, str::parse::<MayDiffer>);
 
         let mut problems = self.problems.split_off(earlier_problem_count);
         problems.extend(self.unknown());
 
-        GateSettings { approval, window, skips_hooks: hooks == Some(Hooks::Skip), problems }
+        GateSettings { approval, window, has_no_post_renderer: post_renderer.is_some(), problems }
     }
 }
 

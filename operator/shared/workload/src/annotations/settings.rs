@@ -5,7 +5,7 @@ use belay_api::{
     annotations::{AnnotationKey, Approval, ImageCheck, Mode, OnFailure, PauseMode},
 };
 
-use super::{Adopt, AnnotationProblem, Source, Windows};
+use super::{Adopt, AnnotationProblem, Migrator, Source, Windows};
 use crate::{
     ContainerName,
     image::Repository,
@@ -75,8 +75,10 @@ pub struct TargetSettings {
     pub group: Option<String>,
     /// The suspended CronJob that is the template of the migration.
     pub before: Option<String>,
-    /// Whether the team has said that updates need not run the chart's upgrade hooks.
-    pub skips_hooks: bool,
+    /// Who runs the migration, if this workload's own settings say so.
+    pub migrator: Option<Migrator>,
+    /// Whether the team has said that Helm runs without `belay`.
+    pub has_no_post_renderer: bool,
 }
 
 impl TargetSettings {

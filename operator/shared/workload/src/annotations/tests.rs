@@ -96,7 +96,7 @@ fn defaults_are_the_documented_ones() {
     assert_eq!(settings.mode, Mode::Apply);
     assert!(!settings.prereleases && settings.digest.is_none());
     assert_eq!((settings.hold, settings.allow, settings.adopt), (None, None, None));
-    assert!(settings.take_over.is_empty() && !settings.skips_hooks);
+    assert!(settings.take_over.is_empty() && settings.migrator.is_none());
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn every_annotation_is_read() {
         ("before", "shop-migrate"),
         ("hooks", "skip"),
     ]);
-    assert!(settings.skips_hooks && settings.gate_problems.is_empty());
+    assert!(settings.migrator.is_some() && settings.gate_problems.is_empty());
     assert_eq!(settings.group.as_deref(), Some("shop"));
     assert_eq!(settings.before.as_deref(), Some("shop-migrate"));
     assert_eq!(settings.image.unwrap().path(), "acme/web");
