@@ -47,6 +47,12 @@ pub(super) fn find_loss(
     )
 }
 
+/// Names a node that has stopped reporting while it had a pod of the current template.
+pub(super) fn describe_lost_node(pods: &[PodFacts]) -> Option<String> {
+    let on_lost_node = pods.iter().filter(|pod| pod.is_new && pod.lost_node.is_some());
+    Some(loss_of(on_lost_node.min_by_key(|pod| &pod.name)?)?.to_string())
+}
+
 /// Takes the pod that was lost first, so that the text stays while its replacements are lost too.
 fn first_cause<'p>(pods: impl Iterator<Item = &'p PodFacts>) -> Option<PodCause> {
     let losses = pods.filter_map(|pod| Some(((lost_at(pod), &pod.name), loss_of(pod)?)));
@@ -54,7 +60,7 @@ fn first_cause<'p>(pods: impl Iterator<Item = &'p PodFacts>) -> Option<PodCause>
 }
 
 /// How a pod was lost, if it was.
-pub(super) fn loss_of(pod: &PodFacts) -> Option<PodCause> {
+fn loss_of(pod: &PodFacts) -> Option<PodCause> {
     if let Some(node) = &pod.lost_node {
         return Some(PodCause::NodeLost { pod: pod.name.clone(), node: node.clone() });
     }

@@ -7,6 +7,7 @@
 mod cause;
 mod container;
 mod facts;
+mod find_cause;
 pub(crate) mod health;
 pub(crate) mod log_source;
 mod lost;
@@ -27,12 +28,13 @@ use belay_api::{
 use jiff::Timestamp;
 
 pub use self::{
-    cause::{ContainerCause, ContainerFailure, PodCause, find_cause, only_ended_pods},
+    cause::{ContainerCause, ContainerFailure, PodCause},
     container::{Problem, ProblemSummary},
     facts::{
         Availability, ContainerFacts, Exit, KindFacts, PodEnd, PodFacts, ProgressingFacts,
         ReplicaFailure, RolloutFacts, StatefulSetFacts,
     },
+    find_cause::{find_cause, only_ended_pods},
     pod_facts::pulled_digest,
     rollout::judge,
     stuck::stuck_pods,

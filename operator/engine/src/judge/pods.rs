@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::{
     ContainerFacts, PodEnd, PodFacts, Problem, ReplicaFailure, RolloutFacts, RolloutFailure,
-    RolloutLimits, Trouble, TroubleKind, lost, refusal::FAILED_CREATE,
+    RolloutLimits, Trouble, TroubleKind, refusal::FAILED_CREATE,
 };
 use crate::{annotations::ContainerName, stored::comparison::PodSample, support::time};
 
@@ -85,12 +85,6 @@ pub(super) fn describe_last_end(pods: &[PodFacts], limits: &RolloutLimits) -> Op
     let ended = ended_since(pods, limits.applied_at).filter(|(pod, _)| pod.is_new);
     let (pod, end) = ended.max_by_key(|(pod, end)| (end.is_own_fault, pod.created, &pod.name))?;
     Some(with_details(&format!("pod {} has ended", pod.name), &end.message))
-}
-
-/// Names a node that has stopped reporting while it had a pod of the current template.
-pub(super) fn describe_lost_node(pods: &[PodFacts]) -> Option<String> {
-    let on_lost_node = pods.iter().filter(|pod| pod.is_new && pod.lost_node.is_some());
-    Some(lost::loss_of(on_lost_node.min_by_key(|pod| &pod.name)?)?.to_string())
 }
 
 /// A ReplicaSet keeps the pods that have ended, also those from before a rollback reused it.

@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Judgement, KindFacts, PodFacts, RolloutFacts, RolloutFailure, RolloutLimits, RolloutState,
-    Trouble, TroubleKind,
+    Trouble, TroubleKind, lost,
     pods::{self, EarlyFailure, Unready},
     stuck,
 };
@@ -56,7 +56,7 @@ pub fn judge(
     // A pod that was lost often knows more than the one that has just replaced it.
     if let RolloutState::Failed(failure) = &mut judgement.state
         && let Some(end) = pods::describe_last_end(judge.known_pods(), limits)
-            .or_else(|| pods::describe_lost_node(judge.known_pods()))
+            .or_else(|| lost::describe_lost_node(judge.known_pods()))
         && !failure.message.contains(&end)
     {
         failure.message = format!("{}; {end}", failure.message);
