@@ -5,8 +5,12 @@
 //! therefore holds up all that rank below it.
 
 use super::{
-    Plan, Rollout, Step, admit, deploy, failure_log, findings::Findings, healthy_template,
-    hold_log, saved_file, stateful_set, target_view::Target,
+    Plan, Rollout, Step, admit,
+    availability::{healthy_template, stateful_set},
+    deploy, failure_log,
+    findings::Findings,
+    hold_log, saved_file,
+    target_view::Target,
 };
 use crate::{observed::Observed, settings::Settings};
 

@@ -17,13 +17,11 @@ mod failure_log;
 mod findings;
 mod foresee;
 mod group;
-mod healthy_template;
 mod hold_log;
 mod idle;
 mod maintain;
 mod migration;
 mod new_release;
-mod outage;
 mod output;
 mod pause;
 mod pipeline;
@@ -35,7 +33,6 @@ mod retention;
 mod saved_file;
 mod saved_settings;
 mod source;
-mod stateful_set;
 mod step;
 mod target_view;
 mod way_back;
@@ -45,7 +42,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::annotations::Mode;
 use jiff::Timestamp;
 
-pub(crate) use self::healthy_template::with_described_change;
+pub(crate) use self::availability::healthy_template::with_described_change;
 pub use self::{
     admit::unfollow,
     common::{
@@ -67,7 +64,7 @@ pub use self::{
     target_view::NoTarget,
 };
 use self::{
-    availability::Assessment,
+    availability::{Assessment, outage_note, release_condition},
     findings::{Findings, Stall},
     output::{PodHealth, Rollout, StageOutcome},
     source::rebuild,
@@ -120,12 +117,12 @@ fn plan_target(
 fn track_outage(target: &Target<'_>) -> ControlFlow<Plan, (Assessment, Findings)> {
     let mut findings = Findings::default();
     let assessment = availability::assess(target, &mut findings);
-    if let Some(plan) = outage::note_first(target, &assessment.availability) {
+    if let Some(plan) = outage_note::note_first(target, &assessment.availability) {
         return Break(plan);
     }
 
-    outage::note(&assessment.availability, &mut findings);
-    if let Some(step) = record::record_recovery(target, &assessment.availability) {
+    outage_note::note(&assessment.availability, &mut findings);
+    if let Some(step) = release_condition::record_recovery(target, &assessment.availability) {
         let outcome = StageOutcome::Write(step);
         return Break(report::report(target, &Rollout::default(), outcome, findings));
     }

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Step, findings::Findings, healthy_template, target_view::Target};
+use super::{Step, availability::healthy_template, findings::Findings, target_view::Target};
 use crate::{
     history::{APPLICATION_REVISION, FROM_IMAGE},
     image::ImageRef,

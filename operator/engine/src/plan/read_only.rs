@@ -12,10 +12,11 @@ use belay_api::{
 
 use super::{
     Plan, Rollout, StageOutcome, Step,
+    availability::stateful_set,
     common::{analysis::Deployer, policy::Readiness, rollback_status::RollbackEnd},
     decide,
     findings::{Findings, Stall},
-    pause, report, stateful_set,
+    pause, report,
     target_view::Target,
 };
 use crate::{

@@ -3,9 +3,9 @@
 //! This needs no memory of what was sent. A restart repeats no notification, because a change that
 //! is already stored does not show up as a difference again.
 
+mod alarm;
 mod helm_job;
 mod next_step;
-mod outage;
 mod release;
 mod rollback;
 mod situation;

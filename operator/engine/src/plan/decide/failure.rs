@@ -28,14 +28,16 @@ use crate::{
     notes::template_change,
     plan::{
         Rollout, Step,
-        availability::image_suspected_from,
+        availability::{
+            healthy_template::{noted_change, policy_waits_until, without_undone_change},
+            image_suspected_from,
+        },
         common::{
             analysis::Deployer,
             objects::update_release,
             policy::{Obstacle, PolicySteps, Readiness},
         },
         findings::{Findings, Stall},
-        healthy_template::{noted_change, policy_waits_until, without_undone_change},
         target_view::Target,
     },
     support::time,

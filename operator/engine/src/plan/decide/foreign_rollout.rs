@@ -11,8 +11,8 @@ use crate::{
     notes::has_foreign_rollout,
     plan::{
         Rollout,
+        availability::healthy_template::with_change,
         findings::{Findings, Progress, Stall},
-        healthy_template::with_change,
         target_view::Target,
     },
     support::time,

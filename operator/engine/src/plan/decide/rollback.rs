@@ -25,9 +25,9 @@ use crate::{
     judge::RolloutState,
     plan::{
         Lookup, Rollout, Step,
+        availability::healthy_template,
         common::rollback_status::{RollbackEnd, status_without_refusal, write_rollback},
         findings::{Findings, Progress},
-        healthy_template,
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
     },

@@ -3,16 +3,19 @@
 //! Any write ends the reconcile, so the later stages can rely on what is stored.
 
 mod activation;
-mod availability;
 mod blocks;
 mod comparison;
 mod running_tag;
 mod second_look;
 mod verdict;
 
-pub(super) use self::{activation::push_activation, availability::record_recovery};
+pub(super) use self::activation::push_activation;
 use super::{
-    Rollout, Step, availability::Assessment, common::analysis::Deployer, findings::Findings, pause,
+    Rollout, Step,
+    availability::{Assessment, release_condition},
+    common::analysis::Deployer,
+    findings::Findings,
+    pause,
     target_view::Target,
 };
 use crate::observed::Registries;
@@ -37,7 +40,7 @@ pub(super) fn record(
         return (rollout, Some(step));
     }
 
-    let (rollout, step) = availability::record(target, rollout, assessment);
+    let (rollout, step) = release_condition::record(target, rollout, assessment);
     let analysis = target.observed.automation.analysis.as_ref();
     let deployer = Deployer::Belay(target.workload);
     let step = step

@@ -23,9 +23,10 @@ use crate::{
     },
     plan::{
         Rollout, Step,
+        availability::healthy_template,
         common::objects::{put_condition, put_health, update_release},
         findings::{Findings, Progress},
-        healthy_template, pause,
+        pause,
         target_view::Target,
     },
 };

@@ -23,8 +23,8 @@ use crate::{
     notes::{has_foreign_rollout, template_change_in},
     plan::{
         PodHealth, Rollout, StageOutcome,
+        availability::healthy_template::{describe_change, noted_change},
         findings::{Conclusions, Progress, Stall},
-        healthy_template::{describe_change, noted_change},
         target_view::Target,
     },
     stored::held_by::HoldRecord,

@@ -15,8 +15,8 @@ use jiff::Timestamp;
 use self::conditions::TargetHealth;
 use super::{
     Plan, Rollout, StageOutcome,
+    availability::outage_note,
     findings::{Findings, Stall},
-    outage,
     target_view::Target,
 };
 use crate::{
@@ -93,7 +93,7 @@ pub(super) fn stalled(
     let conclusions = findings.conclude();
 
     let mut conditions = conditions::build(&conclusions, TargetHealth::unknown(), stored, now);
-    conditions.extend(outage::stored_note(stored).cloned());
+    conditions.extend(outage_note::stored_note(stored).cloned());
 
     let identity = status::with_identity(stored, workload, settings);
     let status = TargetStatus { waiting: None, conditions, ..identity };

@@ -11,26 +11,28 @@ use belay_api::{
     target::Note,
 };
 
+use super::{
+    classify::{
+        Assessment,
+        TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
+        awaits_new_pods,
+    },
+    healthy_template::{is_undone, with_change},
+    outage_note,
+};
 use crate::{
     history::{DURING_FOREIGN_ROLLOUT, has_lost_availability, is_running_unavailable},
     judge::RolloutState,
     plan::{
         PodHealth, Rollout, Step,
-        availability::{
-            Assessment,
-            TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
-            awaits_new_pods,
-        },
         common::objects::{put_condition, update_release},
-        healthy_template::{is_undone, with_change},
-        outage,
         target_view::Target,
     },
 };
 
 /// Adds how the pods are doing to `rollout`, and returns the write that reports their loss or a
 /// change of its cause.
-pub(super) fn record(
+pub(in crate::plan) fn record(
     target: &Target<'_>,
     rollout: Rollout,
     assessment: &Assessment,
@@ -40,7 +42,7 @@ pub(super) fn record(
     };
 
     let step = match &assessment.availability {
-        _ if !outage::is_noted(target) => None,
+        _ if !outage_note::is_noted(target) => None,
         Lost(cause) => {
             let is_foreign = target.workload.rollout.is_unfinished();
             write_loss(target, active, cause, is_foreign)

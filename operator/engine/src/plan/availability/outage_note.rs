@@ -14,29 +14,31 @@ use belay_api::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
-    Plan, SharedLimitDemand, Slot,
-    availability::{
+    classify::{
         TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
         UNAVAILABLE,
     },
-    common::objects::put_condition,
-    findings::Findings,
     healthy_template::describe_change,
-    target_view::Target,
 };
-use crate::history::has_outage_without_note;
+use crate::{
+    history::has_outage_without_note,
+    plan::{
+        Plan, SharedLimitDemand, Slot, common::objects::put_condition, findings::Findings,
+        target_view::Target,
+    },
+};
 
 pub(super) fn is_noted(target: &Target<'_>) -> bool {
     target.stored_conditions.note(Note::Outage).is_some()
 }
 
 /// The stored note, for a plan that knows nothing about the pods.
-pub(super) fn stored_note(stored: Option<&TargetStatus>) -> Option<&Condition> {
+pub(in crate::plan) fn stored_note(stored: Option<&TargetStatus>) -> Option<&Condition> {
     find(&stored?.conditions, Note::Outage.as_str())
 }
 
 /// Adds the note to the status for as long as the outage lasts.
-pub(super) fn note(availability: &TargetAvailability, findings: &mut Findings) {
+pub(in crate::plan) fn note(availability: &TargetAvailability, findings: &mut Findings) {
     if let Lost(message) | Down(message) = availability {
         findings.note(Note::Outage, message);
     }
@@ -46,7 +48,10 @@ pub(super) fn note(availability: &TargetAvailability, findings: &mut Findings) {
 ///
 /// The whole status is written only when no step is due. That would be after a policy's rollback,
 /// or after a new run has erased the only record of an alarm whose note is lost.
-pub(super) fn note_first(target: &Target<'_>, availability: &TargetAvailability) -> Option<Plan> {
+pub(in crate::plan) fn note_first(
+    target: &Target<'_>,
+    availability: &TargetAvailability,
+) -> Option<Plan> {
     // A status that cannot be written must not hold up a Rollback.
     if is_noted(target) || target.history.has_pending_rollback() {
         return None;

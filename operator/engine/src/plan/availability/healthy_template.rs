@@ -8,14 +8,14 @@
 use belay_api::{Release, Signature, annotations::AnnotationKey, conditions::AVAILABLE, limits};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    PodHealth, Rollout, Step, common::objects::annotate_release, findings::Findings,
-    target_view::Target,
-};
 use crate::{
     history::{condition, is_healthy, is_proven, is_unavailable, open_activation, tag},
     judge::RolloutState,
     notes::template_change,
+    plan::{
+        PodHealth, Rollout, Step, common::objects::annotate_release, findings::Findings,
+        target_view::Target,
+    },
     stored::healthy_template::HealthyTemplate,
     support::time,
 };
@@ -35,7 +35,7 @@ fn present_hash(target: &Target<'_>) -> Option<String> {
 }
 
 /// The annotation for the first run of a Release, if that run has the present template.
-pub(super) fn first_annotation(target: &Target<'_>, ordinal: i64) -> Option<String> {
+pub(in crate::plan) fn first_annotation(target: &Target<'_>, ordinal: i64) -> Option<String> {
     let hash = present_hash(target)?;
     Some(HealthyTemplate { hash, ordinal, ..HealthyTemplate::default() }.to_annotation())
 }
@@ -82,7 +82,7 @@ fn has_served(target: &Target<'_>, hash: &str) -> bool {
 }
 
 /// Keeps the annotation of the active Release up to date.
-pub(super) fn save(
+pub(in crate::plan) fn save(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
@@ -139,23 +139,23 @@ fn bake(
 }
 
 /// The end of the outage's first hour, if that is ahead and the template has changed.
-pub(super) fn policy_waits_until(target: &Target<'_>) -> Option<Timestamp> {
+pub(in crate::plan) fn policy_waits_until(target: &Target<'_>) -> Option<Timestamp> {
     let until = time::after_signed(load(target)?.outage_since?, POLICY_WAIT);
     (target.now < until).then_some(until)
 }
 
 /// Whether the template has changed, and has not served for a bake since.
-pub(super) fn is_changing(target: &Target<'_>) -> bool {
+pub(in crate::plan) fn is_changing(target: &Target<'_>) -> bool {
     load(target).is_some_and(|template| template.changed_to.is_some())
 }
 
 /// Whether the template is the last healthy one again, and has not served for a bake since.
-pub(super) fn is_undone(target: &Target<'_>) -> bool {
+pub(in crate::plan) fn is_undone(target: &Target<'_>) -> bool {
     load(target).is_some_and(|template| template.changed_to == Some(template.hash))
 }
 
 /// Says that the template differs from the last healthy one, if it does.
-pub(super) fn describe_change(target: &Target<'_>) -> Option<String> {
+pub(in crate::plan) fn describe_change(target: &Target<'_>) -> Option<String> {
     if load(target)?.hash == present_hash(target)? {
         return None;
     }
@@ -166,7 +166,7 @@ pub(super) fn describe_change(target: &Target<'_>) -> Option<String> {
 }
 
 /// A message about failing pods, followed by the change of the template if there is one.
-pub(super) fn with_change(target: &Target<'_>, failure: &str) -> String {
+pub(in crate::plan) fn with_change(target: &Target<'_>, failure: &str) -> String {
     with_described_change(failure, describe_change(target).as_deref())
 }
 
@@ -179,12 +179,12 @@ pub(crate) fn with_described_change(failure: &str, change: Option<&str>) -> Stri
 }
 
 /// The change of the template that a Release's verdict has named.
-pub(super) fn noted_change(release: &Release) -> Option<&str> {
+pub(in crate::plan) fn noted_change(release: &Release) -> Option<&str> {
     template_change(&release.status.as_ref()?.conditions)
 }
 
 /// A stored message about a failure, without the `noted` change of the template if that is over.
-pub(super) fn without_undone_change<'m>(
+pub(in crate::plan) fn without_undone_change<'m>(
     target: &Target<'_>,
     message: &'m str,
     noted: Option<&str>,

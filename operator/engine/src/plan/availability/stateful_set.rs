@@ -7,14 +7,14 @@
 use belay_api::annotations::Mode;
 use jiff::Timestamp;
 
-use super::{
-    Rollout, Step,
-    findings::{Findings, Stall},
-    target_view::Target,
-};
 use crate::{
     history::{is_same, is_written_by_other, open_activation},
     judge::{KindFacts, RolloutState, pods::is_broken, stuck_pods, unready_old_pods},
+    plan::{
+        Rollout, Step,
+        findings::{Findings, Stall},
+        target_view::Target,
+    },
     support::{message::Message, time},
 };
 
@@ -22,7 +22,7 @@ use crate::{
 const MAX_NAMED_PODS: usize = 20;
 
 /// Reports a stall, and returns the deletion of a stuck pod if Belay may make it.
-pub(super) fn check(
+pub(in crate::plan) fn check(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
@@ -74,7 +74,10 @@ fn delete_stuck_pod(target: &Target<'_>, rollout: &Rollout) -> Option<Step> {
 }
 
 /// Describes the pods that hold up a StatefulSet's rollout, whoever has begun it.
-pub(super) fn describe_stuck_pods(target: &Target<'_>, findings: &mut Findings) -> Option<Message> {
+pub(in crate::plan) fn describe_stuck_pods(
+    target: &Target<'_>,
+    findings: &mut Findings,
+) -> Option<Message> {
     let facts = target.rollout_facts();
     let limits = target.rollout_limits(run_start(target));
     let is_rolling_back = limits.is_rollback && target.history.has_pending_rollback();

@@ -1,22 +1,18 @@
 //! Classifies the target's availability.
-//!
-//! An outage belongs to the target, and not to one run of a Release: it goes on through updates,
-//! rollbacks and restarts until the pods serve again. `outage` remembers it in the target's status,
-//! and `record::availability` in the Release's condition `Available`.
 
 use belay_api::{Release, annotations::Mode, conditions::AVAILABLE, target::Note};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    findings::{Findings, Stall},
-    healthy_template,
-    target_view::Target,
-};
+use super::healthy_template;
 use crate::{
     history::{
         condition, has_failed, has_outage_without_note, is_healthy, is_unavailable, open_activation,
     },
     judge::{PodFacts, Shortage, health, only_ended_pods, pods},
+    plan::{
+        findings::{Findings, Stall},
+        target_view::Target,
+    },
     support::time,
 };
 
@@ -31,7 +27,7 @@ const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
 /// The state of the target. Each text says what is wrong with the pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum TargetAvailability {
+pub(in crate::plan) enum TargetAvailability {
     /// There is no outage. Pods may have been missing for less than a minute, or be replaced by a
     /// rollout that has no verdict yet.
     Serving,
@@ -47,8 +43,8 @@ pub(super) enum TargetAvailability {
 }
 
 /// What is known about the pods outside the judgement of a rollout.
-pub(super) struct Assessment {
-    pub(super) availability: TargetAvailability,
+pub(in crate::plan) struct Assessment {
+    pub(in crate::plan) availability: TargetAvailability,
     /// Describes a pod of a healthy version that keeps crashing, even if enough others serve.
     pub(super) crash_loop: Option<String>,
 }
@@ -67,7 +63,7 @@ enum ShortageCause {
 }
 
 /// Classifies the target. While Belay only observes it, an outage can end, but not begin.
-pub(super) fn assess(target: &Target<'_>, findings: &mut Findings) -> Assessment {
+pub(in crate::plan) fn assess(target: &Target<'_>, findings: &mut Findings) -> Assessment {
     let is_judging = target.has_pods()
         && target.settings.mode != Mode::Observe
         && target.why_read_only().is_none();
@@ -266,7 +262,7 @@ pub(super) fn awaits_new_pods(target: &Target<'_>) -> bool {
 
 /// From when on another image may end the active Release's unavailability. Returns `None` if no
 /// pod is known to fail in such a way.
-pub(super) fn image_suspected_from(target: &Target<'_>) -> Option<Timestamp> {
+pub(in crate::plan) fn image_suspected_from(target: &Target<'_>) -> Option<Timestamp> {
     let active = target.active.filter(|active| is_unavailable(active))?;
     let shortage = Shortage {
         facts: &target.workload.rollout,

@@ -1,0 +1,20 @@
+//! Knows whether enough of the target's pods serve, whatever the stages do with its versions.
+//!
+//! An outage belongs to the target, and not to one run of a Release: it goes on through updates,
+//! rollbacks and restarts until the pods serve again.
+//!
+//! | module | its job |
+//! | --- | --- |
+//! | `classify` | finds out whether there is an outage |
+//! | `outage_note` | remembers it in the target's status, which raises the alarm |
+//! | `release_condition` | stores it in a healthy Release's `Available`, for policies |
+//! | `healthy_template` | knows whether the pod template has changed since it last served |
+//! | `stateful_set` | helps a StatefulSet past a pod that it does not replace |
+
+mod classify;
+pub(super) mod healthy_template;
+pub(super) mod outage_note;
+pub(super) mod release_condition;
+pub(super) mod stateful_set;
+
+pub(super) use self::classify::{Assessment, assess, image_suspected_from};
