@@ -36,8 +36,9 @@ scope: cluster
 writeNamespaces: null
 
 # The kinds of workload that Belay follows: any of Deployment, StatefulSet and CronJob. The operator gets permissions
-# only for these kinds.
-kinds: [Deployment]
+# only for these kinds. If this is null, Belay follows all three where the chart installs the admission policies, and
+# only Deployments elsewhere.
+kinds: null
 
 # Settings for the StatefulSets that Belay follows.
 statefulSets:

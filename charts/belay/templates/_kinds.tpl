@@ -1,6 +1,15 @@
-{{/* The followed kinds, separated by commas. `--reuse-values` from an older chart brings no value. */}}
+{{/*
+The followed kinds, separated by commas. Without the admission policies, the operator could change every field of every
+workload of these kinds, so somebody must then ask for more than Deployments.
+*/}}
 {{- define "belay.kinds" -}}
-{{- .Values.kinds | default (list "Deployment") | join "," -}}
+{{- if .Values.kinds -}}
+{{- join "," .Values.kinds -}}
+{{- else if include "belay.admissionPolicy" . -}}
+Deployment,StatefulSet,CronJob
+{{- else -}}
+Deployment
+{{- end -}}
 {{- end -}}
 
 {{/* The API group and resource of each followed kind, as a JSON list. */}}

@@ -23,7 +23,7 @@ spec:
     resourceRules:
     - apiGroups: [batch]
       apiVersions: [v1]
-      operations: [CREATE, UPDATE, DELETE]
+      operations: [CREATE, UPDATE]
       resources: [jobs, jobs/*]
   matchConditions:
   - name: the-operator
@@ -34,8 +34,8 @@ spec:
   - name: before
     expression: dyn(oldObject)
   validations:
-  - message: the operator only creates and starts Jobs
-    expression: request.operation != 'DELETE' && request.?subResource.orValue('') == ''
+  - message: the operator writes no subresource of a Job
+    expression: request.?subResource.orValue('') == ''
   - message: the operator writes only the Jobs of migrations, which belong to a Release
     expression: >-
       request.name.matches('-migrate-[0-9a-f]{10}(-[0-9]+)?$') &&

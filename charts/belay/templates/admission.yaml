@@ -2,6 +2,9 @@
 What the operator's account may change of a workload and of a ScaledObject, said once more where RBAC cannot: the right
 to patch an object is one to patch all of it. Whatever field a rule does not name is compared as a whole, so a field that
 a later Kubernetes adds is refused as well. Nobody else is concerned.
+
+RBAC lets the operator neither create nor delete these objects, so the policies match only updates. The API server looks up
+an object's namespace before it reads matchConditions, and would refuse to delete what is left of a removed namespace.
 */ -}}
 {{- if include "belay.admissionPolicy" . }}
 {{- $name := include "belay.clusterWideName" . | replace ":" "." }}
@@ -28,7 +31,7 @@ spec:
     resourceRules:
     - apiGroups: [{{ .group }}]
       apiVersions: [v1]
-      operations: [CREATE, UPDATE, DELETE]
+      operations: [UPDATE]
       resources: [{{ .resource }}, {{ .resource }}/*]
   matchConditions:
   - name: the-operator
@@ -45,13 +48,12 @@ spec:
   - name: before
     expression: dyn(oldObject)
   validations:
-  - message: the operator may only update workloads, not create or delete them or write their subresources
-    expression: request.operation == 'UPDATE' && request.?subResource.orValue('') == ''
+  - message: the operator writes no subresource of a workload
+    expression: request.?subResource.orValue('') == ''
   # `kubectl rollout undo` can remove every annotation, which the operator then puts back. Its entry in managedFields stays.
   - message: the operator may change only workloads that have an annotation {{ $prefix }}/*
     expression: >-
-      request.operation != 'UPDATE'
-      || [variables.before, variables.before{{ $spec }}.template].exists(part,
+      [variables.before, variables.before{{ $spec }}.template].exists(part,
         part.?metadata.?annotations.orValue({}).exists(k, k.startsWith('{{ $prefix }}/')))
       || variables.before.metadata.?managedFields.orValue([]).exists(entry,
         entry.?manager.orValue('') in [{{ toJson $.Values.fieldManager }}, 'belay-operator-selector'])
@@ -100,7 +102,7 @@ spec:
     resourceRules:
     - apiGroups: [keda.sh]
       apiVersions: ["*"]
-      operations: [CREATE, UPDATE, DELETE]
+      operations: [UPDATE]
       resources: [scaledobjects, scaledobjects/*]
   matchConditions:
   - name: the-operator
@@ -111,8 +113,8 @@ spec:
   - name: before
     expression: dyn(oldObject)
   validations:
-  - message: the operator pauses ScaledObjects, and neither creates nor deletes them
-    expression: request.operation == 'UPDATE' && request.?subResource.orValue('') == ''
+  - message: the operator writes no subresource of a ScaledObject
+    expression: request.?subResource.orValue('') == ''
   - message: the operator changes a ScaledObject's metadata alone
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata")) | quote }}
   - message: in metadata the operator may change only annotations

@@ -4,10 +4,8 @@
 use anyhow::Result;
 use belay_components::Binary;
 use belay_testkit::{Cluster, cluster::identity::Access, operator::chart, wait};
-use kube::{
-    Api,
-    api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
-};
+use k8s_openapi::api::batch::v1::Job;
+use kube::{Api, api::PostParams};
 use serde_json::json;
 
 /// The Helm release name and the namespace for rendering the chart. No test installs it there.
@@ -33,7 +31,6 @@ pub async fn migrating(cluster: &Cluster, marks: &[&str]) -> Result<Access> {
 async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Result<Access> {
     let values = json!({
         "migrateFrom": { "pauseMarks": marks },
-        "kinds": ["Deployment", "StatefulSet", "CronJob"],
         "statefulSets": { "deleteStuckPods": true },
         "migrations": { "enabled": true },
     });
@@ -52,44 +49,25 @@ async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Resul
     Ok(access)
 }
 
-/// The API server loads policies through a watch. Waits until it denies the creation of both kinds,
-/// where they exist.
+/// The API server loads policies through a watch, in the order in which they were applied. Waits
+/// until the last one denies the creation of a Job.
 async fn wait_until_enforced(cluster: &Cluster, access: &Access) -> Result<()> {
-    let client = cluster.client(access)?;
-    let workload = json!({
-        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "canary" },
-        "spec": {
-            "selector": { "matchLabels": { "app": "canary" } },
-            "template": {
-                "metadata": { "labels": { "app": "canary" } },
-                "spec": { "containers": [{ "name": "app", "image": "canary" }] },
-            },
-        },
-    });
-    let scaled = json!({
-        "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "metadata": { "name": "canary" },
-        "spec": {
-            "scaleTargetRef": { "name": "canary" },
-            "triggers": [{ "type": "cpu", "metadata": { "value": "50" } }],
-        },
-    });
+    let jobs: Api<Job> = Api::namespaced(cluster.client(access)?, "default");
+    let canary = serde_json::from_value(json!({
+        "metadata": { "name": "canary" },
+        "spec": { "template": { "spec": {
+            "restartPolicy": "Never", "containers": [{ "name": "app", "image": "canary" }],
+        }}},
+    }))?;
 
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-    for canary in [workload, scaled] {
-        let canary: DynamicObject = serde_json::from_value(canary)?;
-        let types = canary.types.clone().unwrap_or_default();
-        let kind = ApiResource::from_gvk(&GroupVersionKind::try_from(types)?);
-        let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), "default", &kind);
-        let what = format!("the policy of {} to take hold", kind.plural);
-        wait::until(&what, wait::SOON, || async {
-            match api.create(&dry_run, &canary).await {
-                Ok(_) => Err("the operator's account may create one".to_owned()),
-                Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-                Err(error) if error.to_string().contains("ValidatingAdmissionPolicy") => Ok(()),
-                Err(error) => Err(error.to_string()),
-            }
-        })
-        .await?;
-    }
+    wait::until("the policies to take hold", wait::SOON, || async {
+        match jobs.create(&dry_run, &canary).await {
+            Ok(_) => Err("the operator's account may create any Job".to_owned()),
+            Err(error) if error.to_string().contains("ValidatingAdmissionPolicy") => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
+    })
+    .await?;
     Ok(())
 }

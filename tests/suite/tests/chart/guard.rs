@@ -33,7 +33,7 @@ pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     };
     let bed = Bed::in_world(world, "guard").await?;
     let install = world.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
-    let values = "--set=scope=namespace,crds.install=false,kinds={Deployment,StatefulSet,CronJob}";
+    let values = "--set=scope=namespace,crds.install=false";
     install.args(["--namespace", &bed.namespace, values]).ok().await?;
     let mode = if mode == DENY_AND_MUTATE { "deny" } else { mode };
     switch_to(world.cluster, &bed.namespace, mode).await?;
@@ -366,9 +366,13 @@ async fn the_default_has_every_policy_that_the_cluster_serves(
     for object in parse(&ended.ok()?)? {
         let Some(policy) = object["spec"]["policyName"].as_str() else { continue };
         let action = object["spec"]["validationActions"][0].as_str().unwrap_or_default();
-        found.push(format!("{}:{action}", policy.rsplit('.').next().unwrap_or_default()));
+        // Each kind has its own policy for images.
+        let name = policy.rsplit('.').next().unwrap_or_default();
+        let name = if name.ends_with("-images") { "images" } else { name };
+        found.push(format!("{name}:{action}"));
     }
     found.sort();
+    found.dedup();
     assert_eq!(Ok(found.join(" ").as_str()), expected);
     Ok(())
 }

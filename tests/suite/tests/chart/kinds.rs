@@ -12,7 +12,10 @@ use crate::bed::{self, OPERATOR, RELEASE, arguments, refusal, render};
 #[rstest]
 #[case(json!({ "kinds": ["DaemonSet"] }), "kinds")]
 #[case(json!({ "kinds": [] }), "kinds")]
-#[case(json!({ "statefulSets": { "deleteStuckPods": true } }), "needs StatefulSet in kinds")]
+#[case(
+    json!({ "kinds": ["Deployment"], "statefulSets": { "deleteStuckPods": true } }),
+    "needs StatefulSet in kinds"
+)]
 #[case(
     json!({
         "kinds": ["StatefulSet"], "statefulSets": { "deleteStuckPods": true },
@@ -27,13 +30,31 @@ async fn unsafe_values_are_refused(#[case] values: Value, #[case] words: &str) -
     Ok(())
 }
 
+#[rstest]
+#[case::default(json!({}), Some("--kinds=Deployment,StatefulSet,CronJob"))]
+#[case::listed(json!({ "kinds": ["Deployment"] }), None)]
+#[case::no_policies(json!({ "admissionPolicy": { "install": false } }), None)]
+#[case::listed_without_policies(
+    json!({ "kinds": ["CronJob"], "admissionPolicy": { "install": false } }),
+    Some("--kinds=CronJob")
+)]
+#[tokio::test]
+async fn all_kinds_are_the_default_only_with_the_admission_policies(
+    #[case] values: Value,
+    #[case] expected: Option<&str>,
+) -> Result<()> {
+    let options = arguments(&render(Binary::Helm3, &values).await?)?;
+    let kinds = options.iter().find(|option| option.starts_with("--kinds"));
+    assert_eq!(kinds.map(String::as_str), expected);
+    Ok(())
+}
+
 #[tokio::test]
 async fn the_operator_changes_only_images_and_deletes_only_stuck_pods() -> Result<()> {
     let cluster = bed::cluster().await?;
     let bed = Bed::new("kinds").await?;
     let values = json!({
         "scope": "namespace", "crds": { "install": false }, "helmGuard": "deny",
-        "kinds": ["Deployment", "StatefulSet", "CronJob"],
         "statefulSets": { "deleteStuckPods": true }, "admissionPolicy": { "install": true },
     });
     let options = arguments(&render(Binary::Helm3, &values).await?)?.join(" ");

@@ -187,6 +187,7 @@ async fn the_defaults_become_these_arguments() -> Result<()> {
             "--annotation-prefix=belay.dev",
             "--field-manager=belay-operator",
             "--lease-name=belay-operator",
+            "--kinds=Deployment,StatefulSet,CronJob",
             "--github-url=https://api.github.com",
             "--check-platforms=true",
             "--poll-interval=60s",
@@ -211,6 +212,7 @@ async fn every_value_becomes_an_argument() -> Result<()> {
             "--annotation-prefix=belay.dev",
             "--field-manager=belay-operator",
             "--lease-name=belay-operator",
+            "--kinds=Deployment,StatefulSet,CronJob",
             "--migrate-from-field-manager=old-operator",
             "--migrate-pause-mark=old.example/paused-by",
             "--migrate-pause-mark=old.example/at",
@@ -319,7 +321,7 @@ async fn the_name_is_one_everywhere(
     // The name of an admission policy may have no colon.
     let (policies, names): (Vec<_>, Vec<_>) =
         names.into_iter().partition(|found| found.starts_with(&format!("{NAMESPACE}.{name}.")));
-    ensure!(policies.len() == 6, "{policies:?}");
+    ensure!(policies.len() == 10, "{policies:?}");
     let wide = format!("{NAMESPACE}:{name}");
     let account = name;
     let role = name;

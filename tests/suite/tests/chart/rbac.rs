@@ -103,7 +103,7 @@ async fn the_rights_of_people_are_as_the_table_says() -> Result<()> {
 #[tokio::test]
 async fn optional_features_add_the_rights_that_the_table_lists() -> Result<()> {
     let values = json!({
-        "kinds": ["Deployment", "StatefulSet", "CronJob"], "statefulSets": { "deleteStuckPods": true },
+        "statefulSets": { "deleteStuckPods": true },
         "analysis": { "enabled": true }, "migrations": { "enabled": true },
         "failureLogs": { "enabled": true },
         "rbac": { "aggregateToPeople": false }, "admissionPolicy": { "install": true },

@@ -93,6 +93,12 @@ const FOLLOWED: &str = "
     leases.coordination.k8s.io           get
 ";
 
+/// What it gets in addition where the chart installs the admission policies.
+const MORE_KINDS: &str = "
+    statefulsets.apps  get list watch patch
+    cronjobs.batch     get list watch patch
+";
+
 const NODES: &str = "nodes  list watch";
 const OWN_LEASE: &str = "leases.coordination.k8s.io  create";
 const PULL_SECRETS: &str = "
@@ -229,15 +235,17 @@ async fn install(
 #[tokio::test]
 async fn with_scope_cluster_the_operator_has_exactly_the_listed_rights() -> Result<()> {
     let installed = Installed::with(json!({ "annotationPrefix": bed::OTHER_PREFIX })).await?;
-    installed.expect(&installed.namespace, &[FOLLOWED, NODES, OWN_LEASE]).await?;
-    installed.expect("default", &[FOLLOWED, NODES]).await?;
-    installed.expect("", &[FOLLOWED, NODES]).await
+    installed.expect(&installed.namespace, &[FOLLOWED, MORE_KINDS, NODES, OWN_LEASE]).await?;
+    installed.expect("default", &[FOLLOWED, MORE_KINDS, NODES]).await?;
+    installed.expect("", &[FOLLOWED, MORE_KINDS, NODES]).await
 }
 
 #[tokio::test]
 async fn with_scope_namespace_the_operator_has_exactly_the_listed_rights() -> Result<()> {
     let installed = Installed::with(json!({ "scope": "namespace" })).await?;
-    installed.expect(&installed.namespace, &[FOLLOWED, NODES, OWN_LEASE, PULL_SECRETS]).await?;
+    installed
+        .expect(&installed.namespace, &[FOLLOWED, MORE_KINDS, NODES, OWN_LEASE, PULL_SECRETS])
+        .await?;
     installed.expect("default", &[NODES]).await?;
     installed.expect("", &[NODES]).await
 }
@@ -283,7 +291,7 @@ async fn a_namespace_grants_its_pull_secrets_by_one_binding() -> Result<()> {
     }))
     .await?;
     let other = installed.cluster.namespace("granting").await?;
-    installed.expect(&other, &[FOLLOWED, NODES]).await?;
+    installed.expect(&other, &[FOLLOWED, MORE_KINDS, NODES]).await?;
     // As NOTES.txt says.
     let role = format!("{}:{OPERATOR}:pull-secrets", installed.namespace);
     installed
@@ -295,8 +303,8 @@ async fn a_namespace_grants_its_pull_secrets_by_one_binding() -> Result<()> {
         .ok()
         .await?;
     installed.wait_for(&other, "get", "secrets").await?;
-    installed.expect(&other, &[FOLLOWED, NODES, PULL_SECRETS]).await?;
-    installed.expect("default", &[FOLLOWED, NODES]).await
+    installed.expect(&other, &[FOLLOWED, MORE_KINDS, NODES, PULL_SECRETS]).await?;
+    installed.expect("default", &[FOLLOWED, MORE_KINDS, NODES]).await
 }
 
 /// A user with all permissions in one namespace and none elsewhere.

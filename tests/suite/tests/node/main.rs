@@ -60,7 +60,7 @@ async fn every_release_gets_the_right_verdict_and_cause() -> Result<()> {
 async fn a_whole_application_moves_and_returns_together() -> Result<()> {
     real_node::isolated("a_whole_application_moves_and_returns_together", async |node| {
         let images = Images::new(node).await?;
-        let options = ["--set=kinds={Deployment,StatefulSet,CronJob},migrations.enabled=true"];
+        let options = ["--set=migrations.enabled=true"];
         install(node, &images, &[application::REPOSITORY.to_owned()], &options).await?;
         application::play(node, &images).await
     })
@@ -72,7 +72,7 @@ async fn a_chart_that_says_main_follows_pushes_and_keeps_its_rollback() -> Resul
     let name = "a_chart_that_says_main_follows_pushes_and_keeps_its_rollback";
     real_node::isolated(name, async |node| {
         let images = Images::new(node).await?;
-        let options = ["--set=kinds={Deployment,StatefulSet,CronJob},migrations.enabled=true"];
+        let options = ["--set=migrations.enabled=true"];
         install(node, &images, &[], &options).await?;
         application::play_fixed_tag(node, &images).await
     })
@@ -84,7 +84,7 @@ async fn a_group_that_gains_a_member_passes_no_gate_and_only_goes_back() -> Resu
     let name = "a_group_that_gains_a_member_passes_no_gate_and_only_goes_back";
     real_node::isolated(name, async |node| {
         let images = Images::new(node).await?;
-        let options = ["--set=kinds={Deployment,StatefulSet,CronJob},migrations.enabled=true"];
+        let options = ["--set=migrations.enabled=true"];
         install(node, &images, &[], &options).await?;
         application::play_incident(node, &images).await
     })

@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 
 /// `applications` sets these too. With them in place, its upgrade restarts no operator under other
 /// pages.
-const VALUES: [&str; 2] = ["kinds={Deployment,StatefulSet,CronJob}", "migrations.enabled=true"];
+const VALUES: [&str; 1] = ["migrations.enabled=true"];
 
 static BED: OnceCell<Bed> = OnceCell::const_new();
 

@@ -85,7 +85,11 @@ impl OperatorSteps<'_> {
         if operator.is_none() && *self.prefix != AnnotationPrefix::default() {
             changes.values.set("annotationPrefix", self.prefix.to_string());
         }
-        self.add_kinds(operator, &mut changes);
+        // A new installation follows every kind.
+        let is_new_installation = access.is_some() && operator.is_none();
+        if !is_new_installation {
+            self.add_kinds(operator, &mut changes);
+        }
 
         let namespace = &self.used.namespace;
         if let Some(list) = operator.and_then(|operator| operator.write_namespaces_with(namespace))

@@ -8,9 +8,7 @@ use belay_testkit::{Cluster, operator::chart, wait};
 use k8s_openapi::api::{apps::v1::Deployment, rbac::v1::ClusterRoleBinding};
 use kube::{
     Api, Client,
-    api::{
-        ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams,
-    },
+    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams},
 };
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -39,12 +37,9 @@ enum Write {
     Dry(Value),
     /// A merge patch of a subresource.
     Sub(&'static str, Value),
-    /// Creates another object of the kind.
-    Create,
-    Delete,
 }
 
-use Write::{Apply, Create, Delete, Dry, Json, Merge, Sub};
+use Write::{Apply, Dry, Json, Merge, Sub};
 
 impl Guarded {
     async fn shared() -> Result<&'static Self> {
@@ -140,13 +135,6 @@ impl Guarded {
             Sub(name, patch) => {
                 drop(api.patch_subresource(name, WEB, &plain, &Patch::Merge(patch)).await?);
             }
-            Create => {
-                let mut other = object.clone();
-                other["metadata"]["name"] = json!("other");
-                let other: DynamicObject = serde_json::from_value(other)?;
-                drop(api.create(&PostParams::default(), &other).await?);
-            }
-            Delete => drop(api.delete(WEB, &DeleteParams::default()).await?),
         }
         Ok(())
     }
@@ -300,8 +288,6 @@ async fn what_the_operator_does_is_permitted(#[case] write: Write) -> Result<()>
 ])))]
 #[case::scale(Sub("scale", spec(json!({ "replicas": 4 }))))]
 #[case::status(Sub("status", json!({ "status": { "replicas": 9 } })))]
-#[case::create(Create)]
-#[case::delete(Delete)]
 #[case::only_tried(Dry(spec(json!({ "replicas": 5 }))))]
 #[tokio::test]
 async fn every_other_change_of_a_workload_is_refused(#[case] write: Write) -> Result<()> {
@@ -374,8 +360,6 @@ async fn a_pause_is_permitted(#[case] write: Write) -> Result<()> {
     { "op": "replace", "path": "/spec/triggers/0/metadata/desiredReplicas", "value": "9" },
 ])))]
 #[case::status(Sub("status", json!({ "status": { "hpaName": "x" } })))]
-#[case::create(Create)]
-#[case::delete(Delete)]
 #[tokio::test]
 async fn every_other_change_of_a_scaled_object_is_refused(#[case] write: Write) -> Result<()> {
     refused(&scaled_object(), &write).await

@@ -13,7 +13,7 @@ type Purpose = (&'static str, &'static str, bool, &'static str);
 const KEEPS: &str = "list watch create patch delete";
 
 /// What the rights of the operator are for.
-const OPERATOR: [Purpose; 25] = [
+const OPERATOR: [Purpose; 27] = [
     (
         "customresourcedefinitions.apiextensions.k8s.io",
         "get",
@@ -32,6 +32,8 @@ const OPERATOR: [Purpose; 25] = [
         false,
         "watch Deployments, and write their images and Belay's annotations",
     ),
+    ("statefulsets.apps", "get list watch patch", false, "the same, for the other `kinds`"),
+    ("cronjobs.batch", "get list watch patch", false, "the same, for the other `kinds`"),
     ("replicasets.apps", "list watch", false, "find the pods of a rollout"),
     ("pods", "list watch", false, "see whether the new pods work"),
     (
@@ -82,20 +84,13 @@ const OPERATOR: [Purpose; 25] = [
 ];
 
 /// What the rights of optional features are for.
-const OPTIONAL: [Purpose; 10] = [
+const OPTIONAL: [Purpose; 8] = [
     (
         "clusteranalysistemplates.argoproj.io",
         "list",
         false,
         "find analysis templates, with `analysis.enabled`",
     ),
-    (
-        "statefulsets.apps",
-        "get list watch patch",
-        false,
-        "update StatefulSets, with `StatefulSet` in `kinds`",
-    ),
-    ("cronjobs.batch", "get list watch patch", false, "update CronJobs, with `CronJob` in `kinds`"),
     (
         "pods",
         "list watch delete",
