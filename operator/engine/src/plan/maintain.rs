@@ -3,8 +3,8 @@
 //! images after a move to another registry, and deletes old Releases.
 
 use super::{
-    Rollout, StageOutcome, Step, common::analysis::Deployer, decide::policy_steps,
-    findings::Findings, migration, retention, source::moved, target_view::Target,
+    Rollout, StageOutcome, Step, common::analysis::Deployer, findings::Findings, migration,
+    retention, rollback::failure::policy_steps, source::moved, target_view::Target,
 };
 use crate::judge::RolloutState;
 

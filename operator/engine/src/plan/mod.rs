@@ -10,6 +10,7 @@
 mod admit;
 mod approval;
 mod availability;
+mod backup;
 mod common;
 mod decide;
 mod deploy;
@@ -30,12 +31,12 @@ mod read_only;
 mod record;
 mod report;
 mod retention;
+mod rollback;
 mod saved_file;
 mod saved_settings;
 mod source;
 mod step;
 mod target_view;
-mod way_back;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -45,10 +46,8 @@ use jiff::Timestamp;
 pub(crate) use self::availability::healthy_template::with_described_change;
 pub use self::{
     admit::unfollow,
-    common::{
-        analysis::pipeline_label,
-        backup::{drop_saved_status, refuse_saved_status},
-    },
+    backup::{drop_saved_status, refuse_saved_status},
+    common::analysis::pipeline_label,
     deploy::Choice,
     findings::ClosedGate,
     foresee::{
@@ -67,6 +66,7 @@ use self::{
     availability::{Assessment, outage_note, release_condition},
     findings::{Findings, Stall},
     output::{PodHealth, Rollout, StageOutcome},
+    rollback::way_back,
     source::rebuild,
     target_view::Target,
 };

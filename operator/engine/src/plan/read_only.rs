@@ -13,10 +13,11 @@ use belay_api::{
 use super::{
     Plan, Rollout, StageOutcome, Step,
     availability::stateful_set,
-    common::{analysis::Deployer, policy::Readiness, rollback_status::RollbackEnd},
+    common::analysis::Deployer,
     decide,
     findings::{Findings, Stall},
     pause, report,
+    rollback::{policy::Readiness, status::RollbackEnd},
     target_view::Target,
 };
 use crate::{

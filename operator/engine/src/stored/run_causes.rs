@@ -7,10 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{NamedValue as _, Release, annotations::AnnotationKey, release::Activation};
+use belay_api::{
+    NamedValue as _, Release, annotations::AnnotationKey, conditions::find, release::Activation,
+};
+use belay_workload::release::tag;
 use serde::{Deserialize, Serialize};
-
-use crate::history::{condition, tag};
 
 // The texts that Belay writes into a run. A stored run may have no other cause, so they must keep
 // their wording.
@@ -134,7 +135,8 @@ impl Cause {
         };
 
         // The condition `Active` describes only the run that is still open.
-        let active = if run.end_time.is_none() { condition(release, "Active") } else { None };
+        let status = release.status.as_ref().filter(|_| run.end_time.is_none());
+        let active = status.and_then(|status| find(&status.conditions, "Active"));
         let group = active.and_then(|active| active.message.strip_prefix(UPDATED_WITH));
         Self {
             group: group.map(str::to_owned),

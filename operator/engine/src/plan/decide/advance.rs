@@ -10,7 +10,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{denied, failure::failed_rollback, foreign_rollout, select};
+use super::{denied, foreign_rollout, select};
 use crate::{
     breaker,
     history::is_written_by_other,
@@ -21,6 +21,7 @@ use crate::{
         Rollout, deploy,
         findings::{ClosedGate, Findings, Stall},
         group,
+        rollback::failure::failed_rollback,
         source::fixed_tag,
         target_view::Target,
     },
@@ -204,6 +205,14 @@ pub(crate) fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'
     } else {
         None
     }
+}
+
+/// The tag of a newer version that could start now, but for a rollout that is under way.
+pub(super) fn ready_update(target: &Target<'_>) -> Option<String> {
+    let unreported = &mut Findings::default();
+    let selection = select::run_with_request(target, unreported)?;
+    let next = selection.chosen()?;
+    check_gates(target, next, unreported).is_none().then(|| next.tag.to_string())
 }
 
 /// The first gate at which a selected candidate waits, apart from a rollout that is under way.

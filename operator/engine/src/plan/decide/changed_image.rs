@@ -23,7 +23,7 @@ use crate::{
     history::{has_failed, is_known_to_fail, tag},
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
-        group,
+        rollback,
         target_view::{Replaced, Target},
     },
     support::{message::Message, time},
@@ -103,7 +103,7 @@ fn repair<'a>(
     // choose the image.
     if is_known_to_fail(release)
         || target.is_blocked(release)
-        || group::has_gone_back_from(target, release)
+        || rollback::has_group_left(target, release)
         || target.has_bare_tag(release)
     {
         return accept(target, change, findings);

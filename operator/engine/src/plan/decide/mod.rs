@@ -8,16 +8,12 @@ mod advance;
 mod bare_tag;
 mod baseline;
 mod changed_image;
-mod crashing;
 mod denied;
-mod failure;
 mod foreign_rollout;
 mod meaning;
 mod pin;
-mod refused_rollback;
 mod request;
 mod restore;
-mod rollback;
 mod select;
 mod upgrade_mark;
 
@@ -27,7 +23,6 @@ use belay_api::{Release, Rollback};
 
 pub(super) use self::{
     advance::{Cleared, Updates, check_concurrency, gate_after_selection, why_in_flight},
-    failure::policy_steps,
     select::preview,
 };
 use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};
@@ -35,7 +30,7 @@ use super::{
     Rollout, Step,
     deploy::Choice,
     findings::{Findings, Stall, gitops_message},
-    group,
+    rollback::{self, Action, failure},
     source::rebuild,
     target_view::Target,
 };
@@ -94,7 +89,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     decide_to_write(upgrade_mark::maintain(target, findings))?;
     let meaning = meaning::interpret(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
-    rollback::carry_out(target, rollout, findings)?;
+    carry_out_rollback(target, rollout, findings)?;
 
     // A bare tag is the fixed tag without a digest. Belay writes the digest that should run.
     if change == ChangeOutcome::Accepted {
@@ -102,11 +97,11 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     }
 
     // Then come failures, of this target or of another member of its group.
-    failure::respond(target, rollout, findings)?;
-    decide_to_write(policy_steps(target).rollback)?;
+    decide_to_write(failure::respond(target, rollout, findings))?;
+    decide_to_write(failure::policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
-    decide_to_write(group::follow_rollback(target, findings))?;
-    decide_to_write(group::take_over_block(target))?;
+    decide_to_write(rollback::follow_group(target, findings))?;
+    decide_to_write(rollback::take_over_block(target))?;
 
     // A new workload gets a Release for its own version, and then the version that it should run.
     let to_restore = match meaning {
@@ -158,6 +153,19 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         ChangeOutcome::Accepted | ChangeOutcome::Contested => None,
     };
     Break(Decision::Advance { updates: advance::choose(target, rollout, findings), force_against })
+}
+
+fn carry_out_rollback<'a>(
+    target: &Target<'a>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Rule<'a> {
+    match rollback::carry_out(target, rollout, advance::ready_update, findings) {
+        Some(Action::Write(step)) => Break(Decision::Write(step)),
+        Some(Action::AwaitLookup) => Break(Decision::AwaitLookup),
+        Some(Action::Attempt { rollback, to }) => Break(Decision::RollBack { rollback, to }),
+        None => Continue(()),
+    }
 }
 
 /// Ends the stage with the step, if there is one.

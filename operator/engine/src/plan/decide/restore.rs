@@ -22,7 +22,7 @@ use crate::{
     observed::ImageAnswer,
     plan::{
         findings::{Findings, Progress},
-        group,
+        group, rollback,
         source::registry,
         target_view::{Member, Target},
     },
@@ -145,7 +145,7 @@ fn release_of_member<'a>(target: &Target<'a>, peer: &Member<'a>) -> Option<&'a R
 fn is_wanted(target: &Target<'_>, release: &Release) -> bool {
     !target.is_blocked_in_group(release)
         && !target.is_rejected(tag(release))
-        && !group::has_gone_back_from(target, release)
+        && !rollback::has_group_left(target, release)
 }
 
 /// Applies `to_restore`, once the target has its own Release of that version.

@@ -7,7 +7,6 @@
 mod advance;
 mod copy;
 mod migration;
-mod rollback;
 
 use belay_api::{annotations::AnnotationKey, target::Note};
 use jiff::SignedDuration;
@@ -21,7 +20,6 @@ pub(super) use self::{
     migration::{
         has_migration, is_schema_ready, migration_template, releases, successful_migration,
     },
-    rollback::{follow_rollback, has_gone_back_from, take_over_block},
 };
 use super::{
     findings::{Findings, Progress, Stall},

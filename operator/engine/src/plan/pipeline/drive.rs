@@ -24,8 +24,8 @@ use crate::{
     },
     plan::{
         Lookup, Precondition, RecordKind, Step,
-        common::rollback_status::{MAX_ATTEMPTS, RollbackEnd, status_of, write_rollback},
         findings::Findings,
+        rollback::status::{MAX_ATTEMPTS, RollbackEnd, status_of, write_rollback},
     },
     stored::journal::{GaveUp, Journal},
     support::time,

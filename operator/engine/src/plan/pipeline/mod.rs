@@ -21,9 +21,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
-    Plan, RollbackForecast, Step,
-    common::{analysis::Deployer, policy::Obstacle},
-    findings::Findings,
+    Plan, RollbackForecast, Step, common::analysis::Deployer, findings::Findings,
+    rollback::policy::Obstacle,
 };
 use crate::{
     annotations::annotation,

@@ -7,7 +7,7 @@ use belay_api::{Rollback, rollback::Driver};
 use super::Pipeline;
 use crate::{
     driver::{AnsweredCall, DeployState},
-    plan::{Lookup, common::policy::Readiness, findings::Findings},
+    plan::{Lookup, findings::Findings, rollback::policy::Readiness},
 };
 
 /// The time between two probes, counted in the intervals at which a driver is polled. By default

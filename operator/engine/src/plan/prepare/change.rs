@@ -3,24 +3,17 @@
 //! Belay writes an image for only a few reasons. Each has its own constructor, which takes the
 //! value that justifies it.
 
-use belay_api::{Release, Rollback, target::EventReason};
+use belay_api::{Release, target::EventReason};
 
 use crate::{
     history::tag,
     plan::{
         ApplyReason, IntendedImage, PlannedEvent,
         decide::{Cleared, Reapply},
+        rollback::attempt::{RollbackAttempt, RollbackWrite},
         target_view::Target,
     },
 };
-
-/// One attempt of a Rollback.
-#[derive(Clone, Copy)]
-pub(super) struct RollbackAttempt<'a> {
-    pub(super) rollback: &'a Rollback,
-    /// Counts from 1.
-    pub(super) number: i32,
-}
 
 /// The images that Belay is about to write, and why.
 pub(super) struct ImageChange<'a> {
@@ -41,12 +34,10 @@ impl<'a> ImageChange<'a> {
         Self::new(target, ApplyReason::Update, release)
     }
 
-    pub(super) fn rollback(
-        target: &Target<'_>,
-        attempt: RollbackAttempt<'a>,
-        to: &'a Release,
-    ) -> Self {
-        Self { rollback: Some(attempt), ..Self::new(target, ApplyReason::Rollback, to) }
+    pub(super) fn rollback(write: RollbackWrite<'a>) -> Self {
+        let RollbackWrite { attempt, to, images, force_against } = write;
+        let reason = ApplyReason::Rollback;
+        Self { reason, release: to, images, rollback: Some(attempt), force_against }
     }
 
     pub(super) fn reapply(target: &Target<'_>, why: Reapply, release: &'a Release) -> Self {

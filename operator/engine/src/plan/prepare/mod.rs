@@ -8,12 +8,14 @@ mod ownership;
 mod reason;
 mod release;
 mod request;
-mod rollback;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use self::{change::ImageChange, ownership::ApplyObstacle};
-use super::{StageOutcome, Step, decide::Decision, findings::Findings, pause, target_view::Target};
+use self::change::ImageChange;
+use super::{
+    StageOutcome, Step, common::apply_obstacle::ApplyObstacle, decide::Decision,
+    findings::Findings, pause, rollback, target_view::Target,
+};
 use crate::history::{is_refused, name};
 
 /// A check either ends the stage, or passes a value on to the later checks. So a `?` after a check
@@ -31,7 +33,8 @@ pub(super) fn prepare<'a>(
         Decision::AwaitLookup => return StageOutcome::Undecided,
         Decision::Accept(choice) => return request::accept(target, &choice, findings),
         Decision::RollBack { rollback, to } => {
-            rollback::prepare_attempt(target, rollback, to, findings)
+            rollback::attempt::prepare(target, rollback, to, findings)
+                .map_continue(ImageChange::rollback)
         }
         Decision::Apply(reason, release) => Continue(ImageChange::reapply(target, reason, release)),
         Decision::Advance { updates, force_against } => {
@@ -98,7 +101,7 @@ fn refuse(
     findings: &mut Findings,
 ) -> StageOutcome {
     match change.rollback {
-        Some(attempt) => rollback::fail(target, attempt, obstacle, findings),
+        Some(attempt) => rollback::attempt::fail(target, attempt, obstacle, findings),
         None => ownership::report(target, obstacle, findings),
     }
 }

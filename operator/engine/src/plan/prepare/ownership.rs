@@ -5,7 +5,6 @@
 //! replace.
 
 use belay_api::{Rollback, target::WaitReason};
-use jiff::Timestamp;
 
 use super::ImageChange;
 use crate::{
@@ -14,28 +13,12 @@ use crate::{
     observed::{ContainerState, RefusalCause, RefusedApply},
     plan::{
         IntendedImage, Intent, StageOutcome,
-        common::denial,
+        common::{apply_obstacle::ApplyObstacle, denial},
         findings::{Findings, Progress, Stall, gitops_message},
         pause,
         target_view::Target,
     },
 };
-
-/// Why an apply cannot be sent now.
-pub(super) enum ApplyObstacle {
-    /// The stored objects do not support the apply's `ApplyReason`.
-    Unjustified(String),
-    /// This GitOps controller owns an image.
-    GitOps(String),
-    /// The Release holds an image from another repository.
-    OtherRepository(String),
-    /// These field managers own an image, and Belay may not force the conflict with them.
-    Conflict(Vec<String>),
-    /// The API server or admission rejected the apply.
-    Denied { message: String, retry: Timestamp },
-    /// The request failed and may succeed later. Otherwise the target stalls at `stall_time`.
-    Failed { message: String, stall_time: Timestamp, retry: Timestamp },
-}
 
 /// How to send an apply again that the API server has refused.
 #[derive(PartialEq, Eq)]

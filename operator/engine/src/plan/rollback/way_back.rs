@@ -7,23 +7,23 @@ use belay_api::{
     NamedValue as _, Release, annotations::ImageCheck, conditions::ConditionStatus, target::Note,
 };
 
-use super::{
-    Step,
-    common::objects::{update_condition, update_release, write_digests},
-    findings::Findings,
-    target_view::Target,
-};
 use crate::{
     annotations::ContainerName,
     history::{
         has_failed, has_lost_availability, is_proven, is_written_by_other, open_activation,
         was_crashing,
     },
+    plan::{
+        Step,
+        common::objects::{update_condition, update_release, write_digests},
+        findings::Findings,
+        target_view::Target,
+    },
     stored::digests::Digests,
 };
 
 /// Returns the next write that records the active Release's digests or its crashes.
-pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+pub(crate) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let active = target.active?;
     let run = open_activation(active).filter(|run| target.is_of_this_workload(run))?;
     // Another tool may have brought the tag back after it had moved, so the pods may run another

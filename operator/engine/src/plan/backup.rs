@@ -14,8 +14,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    objects::write_release,
-    rollback_status::{RollbackEnd, write_rollback},
+    common::objects::write_release,
+    rollback::status::{RollbackEnd, write_rollback},
 };
 use crate::{
     annotations::annotation,

@@ -3,8 +3,6 @@
 //! Belay rolls back at most once for each run. If that is not possible or fails too, the target
 //! stalls, and Belay watches whether the pods recover by themselves.
 
-use std::ops::ControlFlow::Continue;
-
 use belay_api::{
     Release, Rollback,
     annotations::OnFailure,
@@ -16,7 +14,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Rule, decide_to_write};
+use super::policy::{Obstacle, PolicySteps, Readiness};
 use crate::{
     advice::rollback_reason,
     history::{
@@ -32,11 +30,7 @@ use crate::{
             healthy_template::{noted_change, policy_waits_until, without_undone_change},
             image_suspected_from,
         },
-        common::{
-            analysis::Deployer,
-            objects::update_release,
-            policy::{Obstacle, PolicySteps, Readiness},
-        },
+        common::{analysis::Deployer, objects::update_release},
         findings::{Findings, Stall},
         target_view::Target,
     },
@@ -44,39 +38,42 @@ use crate::{
 };
 
 /// Rolls a failed update back once, or leaves it in place and stalls.
-pub(super) fn respond<'a>(
-    target: &Target<'a>,
+pub(crate) fn respond(
+    target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
-) -> Rule<'a> {
-    let Some(active) = target.active else { return Continue(()) };
-    let Some(open) = open_activation(active) else { return Continue(()) };
+) -> Option<Step> {
+    let active = target.active?;
+    let open = open_activation(active)?;
     let cause = if has_failed(active) {
-        Some(open.message.as_deref().unwrap_or_default())
+        open.message.as_deref().unwrap_or_default()
     } else {
-        analysis_failure(active)
+        analysis_failure(active)?
     };
-    let Some(cause) = cause else { return Continue(()) };
 
     let cause = without_undone_change(target, cause, noted_change(active));
     let tag = tag(active);
     // The rollout that has failed is itself a rollback, and Belay does not try another one.
     if target.history.rollback_to(active).is_some() {
-        decide_to_write(end_run_if_recovered(target, active, findings))?;
+        if let Some(step) = end_run_if_recovered(target, active, findings) {
+            return Some(step);
+        }
         findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
-        return Continue(());
+        return None;
     }
 
     // A run gets only one automatic Rollback. If that has ended although the run goes on, the
     // Rollback has failed.
     if let Some(rollback) = target.history.system_rollback(active) {
         if has_ended(rollback) {
-            decide_to_write(end_run_if_recovered(target, active, findings))?;
+            if let Some(step) = end_run_if_recovered(target, active, findings) {
+                return Some(step);
+            }
             // If a person's Rollback has taken its place, that one knows what went wrong.
             let last = failed_rollback(target, rollout).unwrap_or(rollback);
             findings.stall(Stall::RollbackFailed, format!("{cause}; {}", message_of(last)));
         }
-        return Continue(());
+        return None;
     }
 
     // Belay does not undo a rollout that another tool has started. And a failed analysis leads to
@@ -87,13 +84,15 @@ pub(super) fn respond<'a>(
     if wants_rollback && !target.destinations(active).is_empty() {
         let reason = rollback_reason(tag, cause);
         let rollback = target.history.new_rollback(active, open.ordinal, &reason);
-        return decide_to_write(Step::CreateRollback(Box::new(rollback)));
+        return Some(Step::CreateRollback(Box::new(rollback)));
     }
 
-    decide_to_write(end_run_if_recovered(target, active, findings))?;
+    if let Some(step) = end_run_if_recovered(target, active, findings) {
+        return Some(step);
+    }
     let state = if wants_rollback { "there is no Release to go back to" } else { "stays in place" };
     findings.stall(Stall::RolloutFailed, format!("{tag} failed and {state}: {cause}"));
-    Continue(())
+    None
 }
 
 /// If a failed rollout has completed after all, ends its activation, so that the next reconcile
@@ -190,7 +189,7 @@ fn policy_readiness(rollback: &Rollback) -> Readiness {
     }
 }
 
-pub(super) fn report_failed_rollback(
+pub(crate) fn report_failed_rollback(
     target: &Target<'_>,
     rollout: &Rollout,
     findings: &mut Findings,
@@ -204,7 +203,7 @@ pub(super) fn report_failed_rollback(
 }
 
 /// The last attempted Rollback, if it failed and the target has not moved since.
-pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
+pub(crate) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
     let rollbacks = target.history.rollbacks.iter().copied();
     let ends = rollbacks.filter_map(|rollback| Some((rollback, end_after_attempt(rollback)?)));
     let (last, ended) = ends.max_by_key(|(_, ended)| *ended)?;

@@ -23,13 +23,15 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::{analysis::Deployer, objects::put_whole_condition};
 use crate::{
     history::{
         History, activations, condition, created, name, open_activation, rollback_name, tag,
     },
     observed::Automation,
-    plan::{Precondition, Step},
+    plan::{
+        Precondition, Step,
+        common::{analysis::Deployer, objects::put_whole_condition},
+    },
 };
 
 /// The writes that a target's policies ask for.

@@ -17,10 +17,9 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
-use super::objects::put_condition;
 use crate::{
     history::{History, is_system, refusal, rollback_name, tag},
-    plan::{PlannedEvent, Precondition, Step, findings::Findings},
+    plan::{PlannedEvent, Precondition, Step, common::objects::put_condition, findings::Findings},
     support::time,
 };
 

@@ -4,11 +4,9 @@
 //! Rollback keeps trying until its timeout. That takes long enough for people to step in, and the
 //! Rollback must neither stand in their way nor undo their fix afterwards.
 
-use std::ops::ControlFlow::Continue;
-
 use belay_api::{Release, Rollback, reasons::InProgressReason, target::WaitReason};
 
-use super::{Rule, decide_to_write};
+use super::status::RollbackEnd;
 use crate::{
     history::{
         attempts, awaits_next_attempt, end_time, from_release_name, is_refused, is_same, is_system,
@@ -17,7 +15,6 @@ use crate::{
     },
     plan::{
         Step,
-        common::rollback_status::RollbackEnd,
         findings::{Findings, Stall},
         target_view::Target,
     },
@@ -98,19 +95,19 @@ pub(super) fn report(rollback: &Rollback, to: &Release, findings: &mut Findings)
 
 /// Counts the next attempt once it is due. Until then the later rules run, so that a newer version
 /// can replace the Rollback.
-pub(super) fn await_next_attempt<'a>(
-    target: &Target<'a>,
+pub(super) fn await_next_attempt(
+    target: &Target<'_>,
     rollback: &Rollback,
     findings: &mut Findings,
-) -> Rule<'a> {
+) -> Option<Step> {
     let next = rollback.status.as_ref().and_then(|status| status.next_attempt_time.as_ref());
     if let Some(next) = next
         && target.now < next.0
     {
         findings.wait_until(WaitReason::RollbackBackoff, next.0);
-        return Continue(());
+        return None;
     }
 
     let number = attempts(rollback).unwrap_or_default().saturating_add(1);
-    decide_to_write(target.history.count_attempt(rollback, number))
+    Some(target.history.count_attempt(rollback, number))
 }

@@ -4,8 +4,6 @@
 //! destination, blocks the versions that the target leaves, applies the image, and ends the
 //! Rollback when the destination has a verdict or the time is up.
 
-use std::ops::ControlFlow::{Break, Continue};
-
 use belay_api::{
     Release, Rollback,
     reasons::{BlockedReason, InProgressReason, Rejection},
@@ -15,7 +13,10 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Rule, advance, crashing, decide_to_write, refused_rollback, select};
+use super::{
+    crashing, refused,
+    status::{RollbackEnd, status_without_refusal, write_rollback},
+};
 use crate::{
     history::{
         attempts, awaits_next_attempt, from_release_name, has_started, is_group_rollback,
@@ -26,7 +27,6 @@ use crate::{
     plan::{
         Lookup, Rollout, Step,
         availability::healthy_template,
-        common::rollback_status::{RollbackEnd, status_without_refusal, write_rollback},
         findings::{Findings, Progress},
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
@@ -37,36 +37,52 @@ use crate::{
 /// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.
 const MAX_WAIT_FOR_KEDA: SignedDuration = SignedDuration::from_secs(25);
 
+/// What a Rollback needs next.
+pub(crate) enum Action<'a> {
+    Write(Step),
+    /// The registry must answer first.
+    AwaitLookup,
+    /// The destination's images are due.
+    Attempt {
+        rollback: &'a Rollback,
+        to: &'a Release,
+    },
+}
+
+/// Finds the tag of a newer version that has passed every gate, which only `decide` can tell.
+type ReadyUpdate = fn(&Target<'_>) -> Option<String>;
+
 /// Advances one Rollback. A user's Rollback pre-empts an automatic or a refused one; otherwise they
 /// run in order.
-pub(super) fn carry_out<'a>(
+pub(crate) fn carry_out<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
+    ready_update: ReadyUpdate,
     findings: &mut Findings,
-) -> Rule<'a> {
+) -> Option<Action<'a>> {
     let history = &target.history;
     // This comes first, so that a person's Rollback inherits nothing from one that is outdated.
     for rollback in history.pending_rollbacks() {
-        if let Some(end) = refused_rollback::end_if_image_changed(target, rollback) {
-            return decide_to_write(history.end_rollback(rollback, &end, findings));
+        if let Some(end) = refused::end_if_image_changed(target, rollback) {
+            return Some(Action::Write(history.end_rollback(rollback, &end, findings)));
         }
     }
-    decide_to_write(refused_rollback::replace(target, findings))?;
+    if let Some(step) = refused::replace(target, findings) {
+        return Some(Action::Write(step));
+    }
 
     // A Rollback that has started is finished before another begins.
     let started = history.pending_rollbacks().find(|rollback| has_started(rollback));
-    let Some(rollback) = started.or_else(|| history.pending_rollbacks().next()) else {
-        return Continue(());
-    };
+    let rollback = started.or_else(|| history.pending_rollbacks().next())?;
     if target.workload.rollout.desired_replicas != 0 {
         findings.watch_pods();
     }
 
     let next = match rollback.status.as_ref().and_then(|status| status.start_time.as_ref()) {
-        Some(started) => follow(target, rollout, rollback, started.0, findings),
+        Some(started) => follow(target, rollout, ready_update, rollback, started.0, findings),
         None => start(target, rollback, findings),
     };
-    next.unwrap_or_else(|end| decide_to_write(history.end_rollback(rollback, &end, findings)))
+    next.unwrap_or_else(|end| Some(Action::Write(history.end_rollback(rollback, &end, findings))))
 }
 
 /// Chooses the destination and stores it. The error says how the Rollback ends instead.
@@ -74,7 +90,7 @@ fn start<'a>(
     target: &Target<'a>,
     rollback: &Rollback,
     findings: &mut Findings,
-) -> Result<Rule<'a>, RollbackEnd> {
+) -> Result<Option<Action<'a>>, RollbackEnd> {
     // The drivers of pipelines do not apply to a workload that Belay updates itself.
     match rollback.spec.driver {
         Driver::Native => {}
@@ -92,7 +108,9 @@ fn start<'a>(
         let to = target
             .resolve_destination(from, named, rollback.spec.force)
             .map_err(RollbackEnd::rejected)?;
-        return Ok(decide_to_write(target.history.begin_rollback(rollback, from, to, findings)));
+        return Ok(Some(Action::Write(
+            target.history.begin_rollback(rollback, from, to, findings),
+        )));
     }
 
     // Go to the nearest Release whose images the registry still has.
@@ -101,8 +119,8 @@ fn start<'a>(
         crashing::put_crashing_last(target, &mut destinations);
     }
     for to in destinations {
-        if let Some(decision) = go_to(target, rollback, from, to, findings) {
-            return Ok(Break(decision));
+        if let Some(action) = go_to(target, rollback, from, to, findings) {
+            return Ok(Some(action));
         }
     }
     Err(nowhere())
@@ -114,7 +132,7 @@ fn return_to_skipped<'a>(
     target: &Target<'a>,
     rollback: &Rollback,
     findings: &mut Findings,
-) -> Option<Decision<'a>> {
+) -> Option<Action<'a>> {
     let from = target.history.release(from_release_name(rollback)?)?;
     let skipped = crashing::skipped_in_outage(target, rollback, from)?;
     go_to(target, rollback, from, skipped, findings)
@@ -127,15 +145,15 @@ fn go_to<'a>(
     from: &Release,
     to: &Release,
     findings: &mut Findings,
-) -> Option<Decision<'a>> {
+) -> Option<Action<'a>> {
     match recheck(target, rollback, to) {
         Recheck::Gone => None,
         Recheck::Ask(image) => {
             findings.look_up(Lookup::Image(image));
-            Some(Decision::AwaitLookup)
+            Some(Action::AwaitLookup)
         }
         Recheck::Deployable(_) => {
-            Some(Decision::Write(target.history.begin_rollback(rollback, from, to, findings)))
+            Some(Action::Write(target.history.begin_rollback(rollback, from, to, findings)))
         }
     }
 }
@@ -144,19 +162,21 @@ fn go_to<'a>(
 fn follow<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
+    ready_update: ReadyUpdate,
     rollback: &'a Rollback,
     started: Timestamp,
     findings: &mut Findings,
-) -> Result<Rule<'a>, RollbackEnd> {
+) -> Result<Option<Action<'a>>, RollbackEnd> {
     let history = &target.history;
     let to = to_release_name(rollback).and_then(|name| history.release(name));
     let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
     let is_at_destination = history.is_active(to);
     if is_at_destination && is_refused(rollback) {
-        return Ok(decide_to_write(write_rollback(rollback, status_without_refusal(rollback))));
+        let step = write_rollback(rollback, status_without_refusal(rollback));
+        return Ok(Some(Action::Write(step)));
     }
-    if is_at_destination && let Some(decision) = return_to_skipped(target, rollback, findings) {
-        return Ok(Break(decision));
+    if is_at_destination && let Some(action) = return_to_skipped(target, rollback, findings) {
+        return Ok(Some(action));
     }
     if is_at_destination && let Some(end) = end_by_verdict(target, rollout, to) {
         return Err(end);
@@ -169,7 +189,7 @@ fn follow<'a>(
         timeout = time::after_signed(timeout, target.workload.rollout.planned_waits());
     }
     if is_at_destination
-        && let Some(end) = end_before_verdict(target, rollout, to, timeout, findings)
+        && let Some(end) = end_before_verdict(target, rollout, ready_update, to, timeout, findings)
     {
         return Err(end);
     }
@@ -183,7 +203,7 @@ fn follow<'a>(
         });
     }
 
-    let in_progress = |reason| Ok(decide_to_write(history.report_progress(rollback, reason)));
+    let in_progress = |reason| Ok(history.report_progress(rollback, reason).map(Action::Write));
     findings.set_wanted_release(to);
     if is_at_destination && rollout.awaits_autoscaling {
         // `Progressing` must stay `Resuming`: it tells the next reconcile that KEDA was paused.
@@ -192,7 +212,7 @@ fn follow<'a>(
     }
 
     findings.wait_until(WaitReason::RollbackTimeout, timeout);
-    refused_rollback::report(rollback, to, findings);
+    refused::report(rollback, to, findings);
     let message = format!("to {}", tag(to));
     if target.workload.rollout.paused {
         findings.show_progress(Progress::RollbackPaused, message);
@@ -218,11 +238,11 @@ fn follow<'a>(
         )));
     }
     if awaits_next_attempt(rollback) {
-        return Ok(refused_rollback::await_next_attempt(target, rollback, findings));
+        return Ok(refused::await_next_attempt(target, rollback, findings).map(Action::Write));
     }
-    Ok(Break(match block_left_versions(target, rollback, to) {
-        Some(step) => Decision::Write(step),
-        None => Decision::RollBack { rollback, to },
+    Ok(Some(match block_left_versions(target, rollback, to) {
+        Some(step) => Action::Write(step),
+        None => Action::Attempt { rollback, to },
     }))
 }
 
@@ -245,6 +265,7 @@ fn end_by_verdict(target: &Target<'_>, rollout: &Rollout, to: &Release) -> Optio
 fn end_before_verdict(
     target: &Target<'_>,
     rollout: &Rollout,
+    ready_update: ReadyUpdate,
     to: &Release,
     timeout: Timestamp,
     findings: &mut Findings,
@@ -252,12 +273,8 @@ fn end_before_verdict(
     // The destination's pods fail too. If a newer version is ready, it need not wait for the
     // timeout.
     if let Some(pod) = target.failing_pod() {
-        let unreported = &mut Findings::default();
-        let selection = select::run_with_request(target, unreported)?;
-        let next = selection.chosen()?;
-        let may_start = advance::check_gates(target, next, unreported).is_none();
-        return may_start
-            .then(|| RollbackEnd::failed(format!("{pod}; {} does not wait for it", next.tag)));
+        let next = ready_update(target)?;
+        return Some(RollbackEnd::failed(format!("{pod}; {next} does not wait for it")));
     }
 
     let Some(RolloutState::Baking { until }) = rollout.state else { return None };

@@ -7,7 +7,6 @@
 use belay_api::{Release, reasons::BlockedReason};
 use jiff::Timestamp;
 
-use super::{Member, ReleaseCopy};
 use crate::{
     history::{
         Evidence, created, from_release_name, group_principal, images, is_first_pin,
@@ -17,7 +16,8 @@ use crate::{
     plan::{
         Step,
         findings::{Findings, Stall},
-        target_view::Target,
+        group::ReleaseCopy,
+        target_view::{Member, Target},
     },
     stored::blocked::{Block, MIGRATION_ORDINAL},
 };
@@ -105,12 +105,12 @@ fn member_rollbacks<'t>(
 }
 
 /// Whether another member has gone back from this Release's version.
-pub(crate) fn has_gone_back_from(target: &Target<'_>, release: &Release) -> bool {
+pub(crate) fn has_group_left(target: &Target<'_>, release: &Release) -> bool {
     member_rollbacks(target, release).next().is_some()
 }
 
 /// Creates the Rollback that follows another member's, or stalls if there is nowhere to go.
-pub(crate) fn follow_rollback(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+pub(crate) fn follow_group(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
     let group = target.settings.group.as_ref()?;
     let active = target.active?;
     let open = open_activation(active)?;

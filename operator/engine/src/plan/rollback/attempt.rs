@@ -1,6 +1,6 @@
 //! Prepares one attempt of a Rollback.
 
-use std::ops::ControlFlow::{Break, Continue};
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{
     Release, Rollback,
@@ -8,36 +8,52 @@ use belay_api::{
     target::WaitReason,
 };
 
-use super::{ApplyObstacle, Check, ImageChange, change::RollbackAttempt};
+use super::status::{MAX_ATTEMPTS, RollbackEnd};
 use crate::{
     advice::RESTORE_ROLES,
     history::{attempts, created, is_refused, is_system, keeps_trying, tag},
     plan::{
-        Lookup, StageOutcome,
-        common::{
-            denial,
-            rollback_status::{MAX_ATTEMPTS, RollbackEnd},
-        },
+        IntendedImage, Lookup, StageOutcome,
+        common::{apply_obstacle::ApplyObstacle, denial},
         findings::Findings,
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
     },
 };
 
+/// One attempt of a Rollback.
+#[derive(Clone, Copy)]
+pub(crate) struct RollbackAttempt<'a> {
+    pub(crate) rollback: &'a Rollback,
+    /// Counts from 1.
+    pub(crate) number: i32,
+}
+
+/// What an attempt writes.
+pub(crate) struct RollbackWrite<'a> {
+    pub(crate) attempt: RollbackAttempt<'a>,
+    pub(crate) to: &'a Release,
+    pub(crate) images: Vec<IntendedImage>,
+    /// The field managers whose images the person who created the Rollback chose to replace.
+    pub(crate) force_against: Vec<&'a str>,
+}
+
 /// Continues with the images of the Rollback's attempt. The attempt is counted and stored first.
-pub(super) fn prepare_attempt<'a>(
+pub(crate) fn prepare<'a>(
     target: &Target<'a>,
     rollback: &'a Rollback,
     to: &'a Release,
     findings: &mut Findings,
-) -> Check<ImageChange<'a>> {
+) -> ControlFlow<StageOutcome, RollbackWrite<'a>> {
     // A Rollback that has just started has no attempt yet.
     let number = attempts(rollback).unwrap_or(0);
     if number == 0 {
         return Break(StageOutcome::Write(target.history.count_attempt(rollback, 1)));
     }
 
-    let mut change = ImageChange::rollback(target, RollbackAttempt { rollback, number }, to);
+    let attempt = RollbackAttempt { rollback, number };
+    let images = target.images_to_apply(to);
+    let mut write = RollbackWrite { attempt, to, images, force_against: Vec::new() };
     if !is_system(rollback) {
         // By creating the Rollback, the user chose to replace the images that were live at that
         // time. So Belay may force against their managers, but not against one that wrote later.
@@ -45,18 +61,18 @@ pub(super) fn prepare_attempt<'a>(
         let mut owners = target.other_owners();
         // An owner without a time may have written later.
         owners.retain(|owner| owner.time.is_some() && owner.time <= created);
-        change.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
+        write.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
     }
 
     // With `force`, the user has chosen to go back without asking the registry. Belay sets `force`
     // on a group's Rollback only to reach a Release that was never judged healthy, so it still
     // asks.
     if rollback.spec.force && !is_system(rollback) {
-        return Continue(change);
+        return Continue(write);
     }
 
     match recheck(target, rollback, to) {
-        Recheck::Deployable(images) => change.images = images,
+        Recheck::Deployable(images) => write.images = images,
         Recheck::Ask(image) => {
             findings.look_up(Lookup::Image(image));
             return Break(StageOutcome::Undecided);
@@ -70,11 +86,11 @@ pub(super) fn prepare_attempt<'a>(
             return Break(StageOutcome::Write(step));
         }
     }
-    Continue(change)
+    Continue(write)
 }
 
 /// Ends the Rollback because of an obstacle, or lets it try again if the obstacle may pass.
-pub(super) fn fail(
+pub(crate) fn fail(
     target: &Target<'_>,
     attempt: RollbackAttempt<'_>,
     obstacle: ApplyObstacle,
