@@ -6,10 +6,10 @@
 //! this upgrade changes or that are newer than the running ones. Among those, a tag that has been
 //! healthy gives way to the others, because `kubectl release values` may have written it.
 
+use belay_workload::image::{has_same_repository, is_pinned_as};
+
 use super::{
-    ImageDecision, ImageQuestion, ImageVerdict, Settings,
-    chart_tag::{ChartTag, has_same_repository},
-    kept::{Following, is_pinned},
+    ImageDecision, ImageQuestion, ImageVerdict, Settings, chart_tag::ChartTag, kept::Following,
     parse_image,
 };
 
@@ -127,7 +127,7 @@ pub fn decide(
     // so there is nothing to accept. Helm's revision needs the image all the same: once a later
     // upgrade has accepted another one, a rollback to a revision without an image would fail.
     // A mirror's copy does not count here, because the option is how users move to another host.
-    if chart == running || (is_pinned(chart, running) && has_same_repository(chart, running)) {
+    if chart == running || (is_pinned_as(chart, running) && has_same_repository(chart, running)) {
         if let ImageDecision::Strip { image } = &verdict.decision {
             let decision = ImageDecision::Preserve { image: image.clone() };
             *verdict =

@@ -4,12 +4,12 @@
 //! again. The chart's tag has then changed, but nobody wants 1.1.0 back.
 
 use belay_api::{Open, Release, release::Verdict};
-use belay_workload::order::Order;
-
-use super::{
-    parse_image,
-    versions::{compare, has_version, is_higher, is_same_version},
+use belay_workload::{
+    image::{has_same_repository, identifies},
+    order::Order,
 };
+
+use super::versions::{compare, is_higher};
 
 /// What is known about the chart's tag for a followed container.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub struct TagFacts<'a> {
 
 impl<'a> TagFacts<'a> {
     pub fn classify(self) -> ChartTag {
-        if is_same_image(self.chart, self.live) {
+        if identifies(self.chart, self.live) {
             return ChartTag::CatchingUp;
         }
         if !self.was_healthy() {
@@ -89,29 +89,13 @@ impl<'a> TagFacts<'a> {
 
     fn release_of(self, chart: &str) -> Option<&'a Release> {
         let mut releases = self.releases.iter();
-        releases.find(|release| images(release).any(|image| is_same_image(chart, image)))
+        releases.find(|release| images(release).any(|image| identifies(chart, image)))
     }
 }
 
 /// The images as the operator applied them, before admission control could change them.
 fn images(release: &Release) -> impl Iterator<Item = &str> {
     release.status.iter().flat_map(|status| &status.images).map(|image| image.asked.as_str())
-}
-
-pub(crate) fn has_same_repository(left: &str, right: &str) -> bool {
-    let repository = |image| parse_image(image).map(|image| image.repository().clone());
-    repository(left) == repository(right)
-}
-
-/// Whether the chart's image names the one that ran. A chart may render only the tag or only the
-/// digest. A fixed tag such as `main` names no image by itself.
-pub(crate) fn is_same_image(chart: &str, ran: &str) -> bool {
-    let digest = |image| Some(parse_image(image)?.digest()?.to_owned());
-    let is_same = match digest(chart) {
-        Some(in_chart) => Some(in_chart) == digest(ran),
-        None => chart == ran || (is_same_version(chart, ran) && has_version(chart)),
-    };
-    is_same && has_same_repository(chart, ran)
 }
 
 #[cfg(test)]

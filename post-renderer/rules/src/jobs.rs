@@ -5,7 +5,10 @@
 //! ahead of them.
 
 use belay_ownership::{Element, FieldPath};
-use belay_workload::version::Version;
+use belay_workload::{
+    image::{is_pinned_as, is_same_version, is_tag_pinned_as},
+    version::Version,
+};
 use serde_json::Value;
 
 use super::{
@@ -14,10 +17,7 @@ use super::{
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
-    kept::{
-        KeptImage, compare, find_image_to_copy, has_pinned_tag, is_higher, is_pinned,
-        is_same_version, without_needless_digest,
-    },
+    kept::{KeptImage, compare, find_image_to_copy, is_higher, without_needless_digest},
     object::{items, kind_and_name},
     parse_image, tag_of,
 };
@@ -259,12 +259,12 @@ impl<'a> HookOrJob<'a> {
         let source = self.applier.source();
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&to_copy.change);
-        let is_same_version = has_pinned_tag(image, live) || image == live;
+        let is_same_version = is_tag_pinned_as(image, live) || image == live;
         let is_untried = to_copy.chart_tag == ChartTag::Untried;
 
         // A CronJob resolves its tag again for each run, whereas a digest would stay until the next
         // Helm upgrade.
-        if is_pinned(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
+        if is_pinned_as(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
             let reason = "a CronJob outside a group keeps its bare tag".to_owned();
             let warning = None;
             return JobChoice::pass(reason, warning);

@@ -8,19 +8,18 @@ use std::cmp::Ordering;
 
 use belay_api::shell::quote;
 use belay_workload::{
-    image::{ImageRef, is_writable},
+    image::{
+        ImageRef, has_same_repository, identifies, is_pinned_as, is_same_version, is_tag_pinned_as,
+        is_writable,
+    },
     order::Order,
 };
 
-pub use super::versions::{compare, is_higher, is_same_product, is_same_version, names_image};
-pub(crate) use super::versions::{
-    has_pinned_tag, has_version, is_pinned, rank, without_needless_digest,
-};
+pub use super::versions::{compare, is_higher};
+pub(crate) use super::versions::{has_version, rank, without_needless_digest};
 use super::{
-    Applier, ImageDecision, ImageQuestion, ImageVerdict, Settings,
-    chart_tag::{ChartTag, has_same_repository, is_same_image},
-    history::ChartChange,
-    parse_image, tag_of,
+    Applier, ImageDecision, ImageQuestion, ImageVerdict, Settings, chart_tag::ChartTag,
+    history::ChartChange, parse_image, tag_of,
 };
 
 /// A workload's live image that is kept instead of the chart's.
@@ -64,7 +63,7 @@ impl KeptImage {
     /// `--strict` refuse to override it.
     pub(crate) fn is_new_request(&self) -> bool {
         let is_running_version =
-            has_pinned_tag(&self.chart, &self.live) && has_version(&self.chart);
+            is_tag_pinned_as(&self.chart, &self.live) && has_version(&self.chart);
         self.change != ChartChange::No && self.chart_tag == ChartTag::Untried && !is_running_version
     }
 
@@ -98,7 +97,7 @@ impl KeptImage {
 
         // A version tag names the same image with or without its digest, but a fixed tag may point
         // to a newer digest by now.
-        if wanted == running || (is_pinned(wanted, running) && has_version(wanted)) {
+        if wanted == running || (is_pinned_as(wanted, running) && has_version(wanted)) {
             return None;
         }
         let live = parse_image(running);
@@ -278,7 +277,7 @@ pub fn decide_member_left_behind<'k>(
         return None;
     }
 
-    let member = updated.into_iter().find(|member| is_same_image(chart, &member.live))?;
+    let member = updated.into_iter().find(|member| identifies(chart, &member.live))?;
     let reason = format!("{} of its group runs that version", member.workload_name());
     Some(ImageVerdict::new(question, ImageDecision::PASS, &reason))
 }

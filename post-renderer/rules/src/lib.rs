@@ -63,7 +63,7 @@ pub use self::{
 
 /// Parses an image as a chart renders it. Returns `None` for a placeholder such as `TO BE SET`.
 fn parse_image(image: &str) -> Option<ImageRef> {
-    image.trim().parse().ok()
+    ImageRef::from_manifest(image)
 }
 
 /// Returns the tag of an image, if it has one and is not a placeholder.

@@ -72,12 +72,9 @@ impl<'p> ParsedContainer<'p> {
         &self.container.name
     }
 
-    /// Whether both run the same image. An invalid image equals no other container's image.
-    fn has_same_image(&self, other: &Self) -> bool {
-        match (&self.image, &other.image) {
-            (Some(image), Some(other_image)) => image == other_image,
-            _ => self.name() == other.name(),
-        }
+    /// Whether Belay follows both if it follows one. An invalid image joins no two containers.
+    fn moves_with(&self, other: &Self) -> bool {
+        self.name() == other.name() || (self.image.is_some() && self.image == other.image)
     }
 }
 
@@ -231,14 +228,14 @@ impl<'a> ContainerChoice<'a> {
 
         let likeliest = self.likeliest(containers, applied);
         let first = likeliest.first().ok_or(ContainerError::NoContainers)?;
-        if !likeliest.iter().all(|container| container.has_same_image(first)) {
+        if !likeliest.iter().all(|container| container.moves_with(first)) {
             let names = join_names(likeliest.iter().map(|container| container.name()));
             return Err(ContainerError::Ambiguous(names));
         }
 
         Ok(containers
             .iter()
-            .filter(|container| container.has_same_image(first))
+            .filter(|container| container.moves_with(first))
             .map(|container| container.name().clone())
             .collect())
     }

@@ -9,14 +9,16 @@ use belay_api::{
     annotations::{AnnotationKey, Approval},
     shell::quote,
 };
-use belay_workload::order::Order;
+use belay_workload::{
+    image::{is_same_product, is_satisfied_by},
+    order::Order,
+};
 
 use super::{Refusal, how_to_name_running};
 use crate::{
     Applier, Settings,
     chart::{Chart, ChartWorkload},
-    kept::{KeptImage, compare, is_higher, is_same_product, rank, without_needless_digest},
-    versions::names_image,
+    kept::{KeptImage, compare, is_higher, rank, without_needless_digest},
 };
 
 /// A container that gets the chart's image although its application runs a later one.
@@ -32,7 +34,7 @@ impl<'a> Downgrade<'a> {
     pub fn find(chart: &'a str, running: &'a str, order: &Order) -> Option<Self> {
         let chart = chart.trim();
         if !is_same_product(order, running, chart)
-            || names_image(chart, running)
+            || is_satisfied_by(chart, running)
             || is_higher(order, chart, running)
         {
             return None;

@@ -5,16 +5,16 @@
 //! the operator may have moved on or rolled back before Helm gets them.
 
 use belay_api::shell::quote;
+use belay_workload::image::{has_same_repository, is_satisfied_by};
 
 use super::{Refusal, how_to_name_running};
 use crate::{
     Settings,
     chart::Chart,
-    chart_tag::{ChartTag, has_same_repository},
+    chart_tag::ChartTag,
     history::ChartChange,
     kept::{KeptImage, compare, without_needless_digest},
     parse_image,
-    versions::names_image,
 };
 
 /// What the chart asks for in vain.
@@ -65,7 +65,7 @@ fn find_request(image: &KeptImage) -> Option<Request> {
     if is_changed && differs_in(image, |other| !has_same_repository(chart, other)) {
         return Some(Request::Move);
     }
-    if names_image(chart, &image.live) {
+    if is_satisfied_by(chart, &image.live) {
         return None;
     }
     // This needs no change, because an earlier upgrade may have left the tag in the values.
@@ -79,7 +79,7 @@ fn find_request(image: &KeptImage) -> Option<Request> {
         return None;
     }
 
-    let is_revert = image.earlier.as_deref().is_some_and(|old| names_image(old, &image.live));
+    let is_revert = image.earlier.as_deref().is_some_and(|old| is_satisfied_by(old, &image.live));
     let is_new_commit = is_untried && compare(&image.order, chart, &image.live).is_none();
     let is_other_variant = differs_in(image, |other| has_other_variant(image, other));
     (is_revert || is_new_commit || is_other_variant).then_some(Request::Other)

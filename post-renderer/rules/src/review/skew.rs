@@ -3,7 +3,7 @@
 //! For example, `web` keeps 4.2, while a worker that Belay does not follow gets the chart's 4.0.
 //! The Jobs and CronJobs of the followed image are left to [`jobs`](crate::jobs).
 
-use belay_workload::WorkloadKind;
+use belay_workload::{WorkloadKind, image::is_same_version};
 
 use super::application::Application;
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     chart::ChartWorkload,
     chart_tag::ChartTag,
     history::ChartChange,
-    kept::{KeptImage, find_image_to_copy, is_same_version, without_needless_digest},
+    kept::{KeptImage, find_image_to_copy, without_needless_digest},
     parse_image,
 };
 

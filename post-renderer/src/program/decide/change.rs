@@ -5,6 +5,7 @@ use belay_render_rules::{
     history::ChartChange,
     kept,
 };
+use belay_workload::image::is_satisfied_by;
 
 use crate::{
     program::read::{RelatedObjects, Run, Workload},
@@ -69,7 +70,7 @@ pub(super) fn is_from_failed_upgrade(
 ) -> bool {
     let path = workload.scanned.kind.image_path(&container.full_name());
     let newest = workload.revisions.last().and_then(|newest| newest.rendered_text(&path));
-    let names_live = |image: &str| kept::names_image(image, live);
+    let names_live = |image: &str| is_satisfied_by(image, live);
 
     workload.may_run_failed_upgrade(container)
         && newest.is_some_and(names_live)

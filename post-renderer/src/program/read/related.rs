@@ -11,10 +11,10 @@ use belay_render_rules::{
     history::ChartChange,
     hooks::is_hook,
     jobs,
-    kept::{is_higher, is_same_version},
+    kept::is_higher,
     replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
 };
-use belay_workload::order::Order;
+use belay_workload::{image::is_same_version, order::Order};
 use kube::Resource as _;
 use memchr::memmem::{self, Finder};
 use serde_json::Value;

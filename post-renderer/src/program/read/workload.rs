@@ -12,12 +12,12 @@ use belay_render_rules::{
     ImageQuestion, LiveState, Role,
     by_hand::{Effect, Setting},
     history::{ChartChange, PreviousObject, UnknownPrevious},
-    kept::{Following, is_same_product},
+    kept::Following,
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer,
     annotations::{LastApply, Source},
-    image::ImageRef,
+    image::{ImageRef, is_same_product},
     is_helm, is_interactive_tool,
     order::Order,
     stored::piped::Piped,

@@ -13,7 +13,7 @@
 //! ones, for example with `--accept-image`.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
-use belay_workload::stored::helm_upgrade::{UpgradeMark, is_listed_as};
+use belay_workload::{image::is_spelled_as, stored::helm_upgrade::UpgradeMark};
 use jiff::Timestamp;
 
 use super::{Target, images::repository_of};
@@ -177,7 +177,7 @@ impl<'a> Target<'a> {
     pub(crate) fn image_before_undone_move(&self, accepted: &str) -> Option<&str> {
         // The registry is what has changed here, so the whole image counts.
         let mark = self.upgrade_mark()?;
-        if !mark.accepted.iter().any(|listed| is_listed_as(listed, accepted)) {
+        if !mark.accepted.iter().any(|listed| is_spelled_as(listed, accepted)) {
             return None;
         }
 

@@ -4,11 +4,12 @@
 //! other image in its output is one that it has read from the cluster, which nobody has chosen.
 
 use belay_api::{Release, annotations::AnnotationKey};
+use belay_workload::image::has_digest;
 
 use super::Target;
 use crate::{
     annotations::annotation,
-    history::open_activation,
+    history::{images, open_activation},
     stored::{piped::Piped, run_causes::Cause},
 };
 
@@ -31,7 +32,20 @@ impl<'a> Target<'a> {
     /// Whether the live images are those that the file had in the last pipe.
     pub(crate) fn runs_saved_file(&self) -> bool {
         let saved = self.saved_file().and_then(|(_, text)| Piped::parse(text));
-        saved.is_some_and(|saved| self.runs_file(&saved))
+        let Some(saved) = saved else { return false };
+
+        // A digest that the file lacked is a person's change, unless admission adds such digests.
+        let mut containers = self.settings.containers.iter();
+        let has_files_digests =
+            containers.all(|name| saved.has_files_digest(name, self.live_image_of(name)));
+        self.runs_file(&saved) && (has_files_digests || self.has_admission_added_digest())
+    }
+
+    fn has_admission_added_digest(&self) -> bool {
+        let mut applied = self.releases().flat_map(images);
+        applied.any(|image| {
+            !has_digest(&image.asked) && image.stored.as_deref().is_some_and(has_digest)
+        })
     }
 
     fn runs_file(&self, piped: &Piped) -> bool {

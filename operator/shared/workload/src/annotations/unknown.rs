@@ -2,7 +2,8 @@
 //!
 //! Ignoring `rnage` or `dry-run` would deploy a version that was meant to wait, so they stop
 //! updates. Every name under `belay.dev` is meant for Belay. A team's own keys may share any other
-//! prefix, so there only a misspelt setting counts.
+//! prefix, and an ordinary word such as `stage` is only two letters from `image`. So there a name
+//! counts only if it is a setting's but for case, separators, two swapped letters or a plural.
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
@@ -26,7 +27,20 @@ pub fn is_unknown(prefix: &AnnotationPrefix, name: &str) -> bool {
         return false;
     }
 
-    prefix.as_str() == DEFAULT_PREFIX || misspelt_setting(name).is_some()
+    prefix.as_str() == DEFAULT_PREFIX
+        || AnnotationKey::of_workloads().any(|key| is_near_miss(name, key.as_str()))
+}
+
+fn is_near_miss(name: &str, known: &str) -> bool {
+    let name = normalize(name);
+    let known = normalize(known);
+    let singular = name.strip_suffix('s').unwrap_or(&name);
+    if singular == known.strip_suffix('s').unwrap_or(&known) {
+        return true;
+    }
+
+    // Only a swap of neighbours is one edit that changes two places.
+    strsim::osa_distance(&name, &known) == 1 && strsim::hamming(&name, &known) == Ok(2)
 }
 
 /// Describes the unknown ones among a followed workload's annotations. `names` lack the prefix.
@@ -118,7 +132,15 @@ mod tests {
     #[rstest]
     #[case::setting("range", false, false)]
     #[case::written_by_belay("release", false, false)]
-    #[case::near_miss("rnage", true, true)]
+    #[case::a_swap("rnage", true, true)]
+    #[case::case_and_separators("Min_Age", true, true)]
+    #[case::a_plural("containers", true, true)]
+    #[case::a_singular("hook", true, true)]
+    #[case::near_image("stage", true, false)]
+    #[case::near_approval("approver", true, false)]
+    #[case::near_range("change", true, false)]
+    #[case::near_mode("model", true, false)]
+    #[case::one_other_letter("node", true, false)]
     #[case::invented("dry-run", true, false)]
     #[case::of_a_team("approval-board", true, false)]
     #[case::of_a_namespace("release-limit", true, false)]

@@ -4,10 +4,17 @@
 //! comparison. `nginx:1.27` gets no host, but has the same repository as
 //! `docker.io/library/nginx:1.28`.
 
+mod compare;
+mod digest;
 mod reference;
 mod repository;
 
 pub use self::{
+    compare::{
+        has_same_repository, identifies, is_pinned_as, is_same_product, is_same_version,
+        is_satisfied_by, is_spelled_as, is_tag_pinned_as, may_be_stored_as,
+    },
+    digest::{digest_of, has_digest, split_digest, with_digest, without_digest},
     reference::{ImageRef, is_digest},
     repository::{Repository, is_tag},
 };

@@ -2,7 +2,7 @@
 
 use std::{fmt, ops::RangeInclusive, str::FromStr};
 
-use super::{InvalidImage, Repository, is_tag};
+use super::{InvalidImage, Repository, is_tag, split_digest};
 use crate::{order::Order, text::has_only_hex_digits};
 
 const EXPECTED: &str = "an image reference";
@@ -21,6 +21,11 @@ pub struct ImageRef {
 }
 
 impl ImageRef {
+    /// Parses an image as a chart renders it. Returns `None` for a placeholder such as `TO BE SET`.
+    pub fn from_manifest(image: &str) -> Option<Self> {
+        image.trim().parse().ok()
+    }
+
     pub fn repository(&self) -> &Repository {
         &self.repository
     }
@@ -33,6 +38,11 @@ impl ImageRef {
     /// The tag that a node pulls if there is no digest: the written one, or else `latest`.
     pub(crate) fn pulled_tag(&self) -> &str {
         self.tag().unwrap_or("latest")
+    }
+
+    /// Whether its tag has a version, unlike `main`.
+    pub fn has_version(&self) -> bool {
+        self.tag().is_some_and(|tag| Order::default().rank_of_image(tag).version.is_some())
     }
 
     /// Whether the tags name different variants, as `1.6.0-alpine` and `1.7.0-slim` do. A tag
@@ -57,10 +67,7 @@ impl FromStr for ImageRef {
             return Err(InvalidImage::new(EXPECTED, text, "it is longer than 1024 characters"));
         }
 
-        let (rest, digest) = match text.split_once('@') {
-            Some((rest, digest)) => (rest, Some(digest)),
-            None => (text, None),
-        };
+        let (rest, digest) = split_digest(text);
         // In `localhost:5000/web`, the colon introduces a port, not a tag.
         let (name, tag) = match rest.rsplit_once(':') {
             Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),

@@ -48,6 +48,11 @@ impl Repository {
         &self.path
     }
 
+    /// The last part of the path: `web` for `ghcr.io/acme/web`.
+    pub fn name(&self) -> &str {
+        self.path.rsplit_once('/').map_or(&self.path, |(_, name)| name)
+    }
+
     /// The repository as it was spelled.
     pub fn spelled(&self) -> &str {
         &self.spelled

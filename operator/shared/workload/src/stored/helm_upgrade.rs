@@ -12,7 +12,7 @@ use belay_ownership::Ownership;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::is_helm;
+use crate::{image::may_be_stored_as, is_helm};
 
 /// The value of the annotation, which is stored as JSON.
 ///
@@ -109,45 +109,6 @@ pub fn last_write_by_helm(ownership: &Ownership) -> Option<Timestamp> {
         .max()
 }
 
-/// Whether `image` is the one that `belay` has listed. A listed image without a digest also matches
-/// it with any digest, because an admission webhook may have added one. The chart's `helmGuard`
-/// has the same rule.
-pub fn is_listed_as(listed: &str, image: &str) -> bool {
-    image == listed || image.split_once('@').is_some_and(|(bare, _)| bare == listed)
-}
-
-/// Like [`is_listed_as`], but compares only what follows the last `/`, because an admission webhook
-/// may have redirected an image to a mirror.
-pub(super) fn names_image(listed: &str, image: &str) -> bool {
-    is_listed_as(last_part(listed), last_part(image))
-}
-
 fn contains_image(images: &BTreeSet<String>, image: &str) -> bool {
-    images.iter().any(|listed| names_image(listed, image))
-}
-
-fn last_part(image: &str) -> &str {
-    image.rsplit_once('/').map_or(image, |(_, name)| name)
-}
-
-#[cfg(test)]
-mod tests {
-    use rstest::rstest;
-
-    use super::*;
-
-    #[rstest]
-    #[case::same("a.io/web:1", "a.io/web:1", true)]
-    #[case::mirrored("a.io/web:1", "mirror.io/a/web:1", true)]
-    #[case::digest_added("a.io/web:1", "a.io/web:1@sha256:aa", true)]
-    #[case::digest_removed("a.io/web:main@sha256:aa", "a.io/web:main", false)]
-    #[case::another_digest("a.io/web:main@sha256:aa", "a.io/web:main@sha256:bb", false)]
-    #[case::longer_tag("a.io/web:1", "a.io/web:10@sha256:aa", false)]
-    fn a_listed_image_without_a_digest_matches_any_digest(
-        #[case] listed: &str,
-        #[case] image: &str,
-        #[case] expected: bool,
-    ) {
-        assert_eq!(contains_image(&[listed.to_owned()].into(), image), expected);
-    }
+    images.iter().any(|listed| may_be_stored_as(listed, image))
 }

@@ -9,8 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::helm_upgrade::names_image;
-use crate::ContainerName;
+use crate::{
+    ContainerName,
+    image::{digest_of, may_be_stored_as},
+};
 
 /// The value of the annotation, which is stored as JSON.
 ///
@@ -47,12 +49,17 @@ impl Piped {
 
     /// Whether a container's live image is the file's. `None` if the file's is not recorded.
     pub fn is_from_file(&self, container: &ContainerName, live: &str) -> Option<bool> {
-        Some(names_image(self.images.get(container)?, live))
+        Some(may_be_stored_as(self.images.get(container)?, live))
+    }
+
+    /// Whether a container's live image has just the digest that the file had, or none.
+    pub fn has_files_digest(&self, container: &ContainerName, live: &str) -> bool {
+        self.images.get(container).is_some_and(|file| digest_of(file) == digest_of(live))
     }
 
     /// Whether a person has accepted this live image.
     pub fn accepts(&self, live: &str) -> bool {
-        self.accepted.iter().any(|accepted| names_image(accepted, live))
+        self.accepted.iter().any(|accepted| may_be_stored_as(accepted, live))
     }
 }
 

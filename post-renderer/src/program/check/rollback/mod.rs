@@ -13,11 +13,11 @@ use belay_render_rules::{
     ApplyMode,
     history::{History, PreviousObject},
     hooks::is_hook,
-    kept::is_same_version,
     record::Record,
     review::skew::Advice,
     rollback::{self, Danger, LeftBehind, RemovedWorkload, ReplacedImage, StaleRevision, Upgrade},
 };
+use belay_workload::image::is_same_version;
 use memchr::memmem::Finder;
 
 use super::stale;
