@@ -148,6 +148,7 @@ spec:
                       - Approval
                       - Window
                       - Outranked
+                      - NotChecked
                       - InFlight
                       - FailedElsewhere
                       - WaitingForImage

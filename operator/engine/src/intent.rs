@@ -53,6 +53,9 @@ pub struct Intent {
     pub images: Vec<IntendedImage>,
     /// The value of the `release` annotation.
     pub release: String,
+    /// The followed containers, for the annotation `followed`.
+    #[serde(default)]
+    pub followed: Vec<ContainerName>,
     /// Whether to take the fields from their other managers.
     pub force: bool,
     #[serde(default)]

@@ -152,6 +152,7 @@ spec:
                       - Approval
                       - Window
                       - Outranked
+                      - NotChecked
                       - InFlight
                       - FailedElsewhere
                       - WaitingForImage

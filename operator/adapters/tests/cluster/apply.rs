@@ -23,6 +23,7 @@ const NEXT: [&str; 2] = ["app=r.example/web:2", "init:migrate=r.example/web:2"];
 fn rest(deployment: &Deployment) -> Result<Value> {
     let mut deployment = deployment.clone();
     deployment.annotations_mut().remove(crate::bed::RELEASE);
+    deployment.annotations_mut().remove("belay.dev/followed");
     deployment.annotations_mut().remove("deployment.kubernetes.io/revision");
     let labels = deployment.labels().clone();
     let annotations = deployment.annotations().clone();
@@ -60,6 +61,7 @@ async fn an_apply_moves_all_images_and_the_annotation_in_one_generation_and_touc
     let app = ".spec.template.spec.containers[name=\"app\"]";
     let init = ".spec.template.spec.initContainers[name=\"migrate\"]";
     let expected = [
+        ".metadata.annotations['belay.dev/followed']".to_owned(),
         ".metadata.annotations['belay.dev/release']".to_owned(),
         app.to_owned(),
         format!("{app}.image"),

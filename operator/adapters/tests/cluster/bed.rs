@@ -220,6 +220,7 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
         generation: workload.rollout.generation,
         images: images.iter().map(image).collect(),
         release: "web-1234567".to_owned(),
+        followed: images.iter().map(|text| image(text).container).collect(),
         force,
         reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,

@@ -218,7 +218,7 @@ impl Operator {
             namespace,
             target,
             workload: workload.map(|workload| &workload.facts),
-            is_from_helm: workload.is_some_and(|workload| workload.is_from_helm),
+            is_from_helm: workload.is_some_and(|workload| workload.facts.is_from_helm()),
             status: snapshot.stored_status(),
             releases: &releases,
             rollbacks: &rollbacks,

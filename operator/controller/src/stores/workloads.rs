@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use belay_adapters::cluster::PodSelector;
 use belay_api::{AnnotationPrefix, TargetName, annotations::AnnotationKey};
 use belay_engine::{
-    annotations::{Source, target_name},
+    annotations::{HELM_RELEASE_NAME, Source, target_name},
     observed::WorkloadFacts,
     placement::Placement,
     workload::{TemplatePodSpec, WorkloadKind, WorkloadObject},
@@ -14,9 +14,6 @@ use belay_engine::{
 use super::multimap::MultiMap;
 use crate::key::{NamespacedName, TargetId, WorkloadId};
 
-/// Helm sets this annotation on every object of a release.
-const HELM_RELEASE: &str = "meta.helm.sh/release-name";
-
 /// The facts about a workload, and what the controller needs for further reads.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Workload {
@@ -24,8 +21,6 @@ pub(crate) struct Workload {
     pub(crate) facts: WorkloadFacts,
     /// Whether it has the `repo` annotation.
     pub(crate) is_followed: bool,
-    /// Whether it belongs to a Helm release.
-    pub(crate) is_from_helm: bool,
     /// The name of its target, or `None` if that name is invalid.
     pub(crate) target: Option<TargetName>,
     /// The ScaledObject that its annotation names.
@@ -60,10 +55,9 @@ impl Workload {
     /// Reads a workload, whether it is followed or not.
     pub(crate) fn from_object(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
         let mut facts = WorkloadFacts::from_object(object, &prefix.key(AnnotationKey::Release));
-        let is_from_helm = facts.annotations.contains_key(HELM_RELEASE);
         // Other annotations may be large or secret: `last-applied-configuration` holds a whole
         // manifest.
-        facts.annotations.retain(|key, _| prefix.strip(key).is_some());
+        facts.annotations.retain(|key, _| prefix.strip(key).is_some() || key == HELM_RELEASE_NAME);
 
         let annotation = |key| facts.annotations.get(&prefix.key(key));
         let repo = annotation(AnnotationKey::Repo);
@@ -80,7 +74,6 @@ impl Workload {
         Self {
             id: WorkloadId::new(object.kind, NamespacedName::from_metadata(&object.metadata)),
             is_followed: repo.is_some(),
-            is_from_helm,
             repo: repo.and_then(|text| text.parse().ok()),
             scaled_object: scaled_object.cloned(),
             group: group.cloned(),

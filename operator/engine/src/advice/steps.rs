@@ -70,7 +70,7 @@ impl Adviser<'_> {
         Some(match (self.stall(), waiting) {
             (Some(StalledReason::ApplyRefused), _) => Suggestion::Helm(command),
             // These two must pass the same checks as any other step that starts a version.
-            (Some(StalledReason::Withdrawn), Some((Gate::Approval | Gate::Window, tag))) => {
+            (Some(StalledReason::Withdrawn), Some((gate, tag))) if gate.is_opened_by_approval() => {
                 Suggestion::for_version(NextStep::ApproveNow, tag)
             }
             (Some(StalledReason::Withdrawn), Some((gate, tag))) if is_block(gate) => {

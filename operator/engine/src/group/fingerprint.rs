@@ -99,13 +99,15 @@ impl Hashers {
         (&workload.kind, summary.settings.is_some(), rollout.desired_replicas == 0)
             .hash(&mut self.facts);
         workload.lacks_copied_settings.hash(&mut self.facts);
+        (summary.is_updated, workload.annotation(prefix, AnnotationKey::Checked))
+            .hash(&mut self.facts);
         if let Some(request) = &summary.request {
             let knows_hold =
                 request.acceptance().map(|accepted| accepted.knows_hold(workload, prefix));
             (&request.id, request.answer.is_some(), knows_hold).hash(&mut self.facts);
         }
 
-        // These annotations differ from member to member, and no other member reads them.
+        // These annotations differ from member to member. What others read of them is hashed above.
         let ignored: Vec<_> = OWN_ANNOTATIONS
             .into_iter()
             .chain([AnnotationKey::Target])

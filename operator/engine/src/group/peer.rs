@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{Derived, Fingerprint};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
+    first_update::is_updated,
     history::{announced_reason, created, has_ended, last_activation, open_activation, reason},
     settings::Settings,
     stored::{blocked::Block, deploy::DeployRequest, migration::MigrationRecord},
@@ -48,6 +49,8 @@ pub(crate) struct MemberSummary {
     pub(crate) migrations: Vec<(Arc<Release>, MigrationRecord)>,
     /// Its last request of `deploy`, which may be used up or expired.
     pub(crate) request: Option<Box<DeployRequest>>,
+    /// Whether Belay has updated it, so that no member waits for the annotation `checked`.
+    pub(crate) is_updated: bool,
     pub(super) fingerprint: Fingerprint,
 }
 
@@ -129,6 +132,7 @@ impl Peer {
             blocks,
             migrations,
             request: DeployRequest::from_workload(&self.workload, prefix).map(Box::new),
+            is_updated: is_updated(&self.workload, self.releases.iter().map(AsRef::as_ref), prefix),
             fingerprint: Fingerprint::default(),
         };
         summary.fingerprint = Fingerprint::from_member(self, &summary, prefix);

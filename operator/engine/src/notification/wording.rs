@@ -204,6 +204,9 @@ fn describe_event(event: &Event) -> String {
         EventKind::Offered if event.reason == Gate::Approval.as_str() => {
             format!("needs an approval to update{from_to}")
         }
+        EventKind::Offered if event.reason == Gate::NotChecked.as_str() => {
+            format!("needs a change in its pipeline to update{from_to}")
+        }
         EventKind::Offered => format!("can be updated{from_to}"),
         EventKind::Resumed => format!("is no longer stalled{}", phrase(" at", from)),
         EventKind::Available if event.situation.has_no_replicas => {

@@ -12,6 +12,7 @@ use super::{
     findings::{ClosedGate, Findings},
     record,
     target_view::{NoTarget, Target},
+    unchecked,
 };
 use crate::{
     history::{first_image, name},
@@ -171,7 +172,9 @@ pub fn foresee_deploy(
     let first_rollout = is_new.then_some("the workload's rollout must first finish or fail");
     Ok(DeployForecast {
         choice: Choice::new(&target, typed)?,
-        wait: decide::why_in_flight(&target, &rollout).or(first_rollout),
+        wait: unchecked::cause(&target)
+            .or_else(|| decide::why_in_flight(&target, &rollout))
+            .or(first_rollout),
     })
 }
 

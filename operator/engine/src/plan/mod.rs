@@ -37,6 +37,7 @@ mod saved_settings;
 mod source;
 mod step;
 mod target_view;
+mod unchecked;
 
 use std::ops::ControlFlow::{self, Break, Continue};
 

@@ -127,7 +127,7 @@ impl Gates<'_> {
         let mut is_below_window = false;
         for (candidate, refusal) in candidates.iter().zip(refusals) {
             let gate = refusal.as_ref().map(|refusal| refusal.gate);
-            let Some(gate @ (Gate::Approval | Gate::Window)) = gate else {
+            let Some(gate) = gate.filter(|gate| gate.is_opened_by_approval()) else {
                 is_below_choice |= refusal.is_none();
                 continue;
             };

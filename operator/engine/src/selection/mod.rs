@@ -227,7 +227,7 @@ impl Selection {
     pub fn waiting(&self) -> impl Iterator<Item = &Candidate> {
         self.candidates
             .iter()
-            .filter(|candidate| matches!(candidate.gate, Some(Gate::Approval | Gate::Window)))
+            .filter(|candidate| candidate.gate.is_some_and(Gate::is_opened_by_approval))
     }
 
     /// The candidates that need a Release before they are chosen, so that a person can see their

@@ -20,8 +20,8 @@ use super::{REVISION_ANNOTATION, WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
-        LAST_APPLIED, LastApply, LiveContainer, ParsedAnnotations, is_interactive_tool,
-        is_kubectl_apply, parse_annotations,
+        HELM_RELEASE_NAME, LAST_APPLIED, LastApply, LiveContainer, ParsedAnnotations,
+        is_interactive_tool, is_kubectl_apply, parse_annotations,
     },
     intent::Precondition,
     judge::RolloutFacts,
@@ -57,6 +57,9 @@ pub struct WorkloadFacts {
     /// The managers that own its `release` annotation.
     #[serde(rename = "annotationHeldBy", default)]
     pub annotation_owners: Vec<FieldOwner>,
+    /// The managers that own its annotation `followed`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub followed_owners: Vec<FieldOwner>,
     /// Its last `kubectl rollout undo`, if `managedFields` show one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<Undo>>,
@@ -210,6 +213,8 @@ impl WorkloadFacts {
             last_apply.is_some_and(|apply| apply.annotation(AnnotationKey::Held).is_some());
 
         let release_path = FieldPath::of_fields(["metadata", "annotations", release_key]);
+        let followed_key = format!("{prefix}{}", AnnotationKey::Followed);
+        let followed_path = FieldPath::of_fields(["metadata", "annotations", &followed_key]);
 
         let live_containers = object.containers();
         let applied = AppliedContainers::from_ownership(
@@ -235,6 +240,7 @@ impl WorkloadFacts {
             lacks_copied_settings,
             has_held_in_file,
             annotation_owners: field_owners(&ownership, &release_path),
+            followed_owners: field_owners(&ownership, &followed_path),
             undo: Undo::find(object, &ownership, prefix).map(Box::new),
             selector_to_share: selector_to_share(object, &ownership, &release_path),
             applied,
@@ -273,6 +279,11 @@ impl WorkloadFacts {
 
     pub(crate) fn annotation(&self, prefix: &AnnotationPrefix, key: AnnotationKey) -> Option<&str> {
         self.annotations.get(&prefix.key(key)).map(String::as_str)
+    }
+
+    /// Whether it belongs to a Helm release.
+    pub fn is_from_helm(&self) -> bool {
+        self.annotations.contains_key(HELM_RELEASE_NAME)
     }
 
     pub(crate) fn is_cron_job(&self) -> bool {

@@ -175,6 +175,7 @@ impl Deployment {
                 .map(|manager| held(manager, self.released_at))
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
+            followed_owners: Vec::new(),
             undo: None,
             selector_to_share: None,
             has_held_in_file: false,

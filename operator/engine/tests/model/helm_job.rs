@@ -25,6 +25,7 @@ fn shop_with(commits: [&str; 5], is_group: bool) -> Namespace {
     for name in names {
         let mut world = member(name, WorkloadKind::Deployment, commits[0]);
         world.deployment.annotations.insert(HELM_RELEASE.to_owned(), "shop".to_owned());
+        world.annotate("checked", Some("no-hook"));
         shop.members.push(world);
     }
     shop.annotate("group", is_group.then_some("shop"));

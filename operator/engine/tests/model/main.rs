@@ -25,6 +25,7 @@ mod deployment;
 mod digests;
 #[path = "../common/events.rs"]
 mod events;
+mod first_update;
 mod group;
 mod helm_job;
 mod jobs;
@@ -107,6 +108,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "deploy of an odd tag",
     "gate Blocked",
     "gate InFlight",
+    "gate NotChecked",
     "gate WaitingForImage",
     "rollback DeadlineExceeded",
     "rollback DeploymentSucceeded",
@@ -249,6 +251,7 @@ fn the_rules_notice_an_image_that_no_release_names() {
         generation: 1,
         images: images.collect(),
         release: "none".to_owned(),
+        followed: Vec::new(),
         force: false,
         reason: ApplyReason::Update,
         attempt: None,

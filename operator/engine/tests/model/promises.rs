@@ -49,6 +49,8 @@ pub(crate) struct Ledger {
     /// The versions that were rebuilt before they had a Release.
     pub(crate) unrecognised: BTreeSet<String>,
     pub(crate) has_lost_a_member: bool,
+    /// Whether Belay has begun to update or pin any workload.
+    pub(crate) has_begun_updates: bool,
 }
 
 /// What happened to one target.
@@ -181,6 +183,7 @@ impl Namespace {
         plan: &Plan,
     ) -> Result<Option<ApplyKind>, String> {
         self.members[index].check_truth(plan)?;
+        self.check_first_update(index, plan)?;
         match (&plan.step, &plan.status) {
             (Some(Step::Apply(intent)), _) => return self.reason_for(index, intent).map(Some),
             (Some(Step::ReleaseStatus { name, status, .. }), _) => {

@@ -75,10 +75,11 @@ pub(crate) enum Feature {
     SlowEnd,
     LongBake,
     StatefulSet,
+    HelmRelease,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 35] = [
+    pub(crate) const ALL: [Self; 36] = [
         Self::GitHub,
         Self::Tags,
         Self::FixedTag,
@@ -114,6 +115,7 @@ impl Feature {
         Self::SlowEnd,
         Self::LongBake,
         Self::StatefulSet,
+        Self::HelmRelease,
     ];
 
     /// Whether two features cannot occur together. `other` comes later in [`Self::ALL`].
@@ -144,6 +146,8 @@ pub(crate) struct Sequence {
     choices: Option<Rng>,
     /// Whether the sequence begins in the mode `manual`, and now and then changes the mode.
     uses_manual_mode: bool,
+    /// Draws what `belay` sees in the chart of a Helm release.
+    checks: Rng,
     /// Draws the odd tags at the end.
     ending: Rng,
     approval: &'static str,
@@ -193,6 +197,10 @@ impl Sequence {
             }
         }
 
+        if seed.is_multiple_of(3) {
+            features.insert(Feature::HelmRelease);
+        }
+
         let shop = Namespace::default();
         let pipeline = Rng::new(seed.rotate_left(32));
         let mut sequence = Self {
@@ -204,6 +212,7 @@ impl Sequence {
             choices: (!is_calm && matches!(seed % 8, 1 | 3))
                 .then(|| Rng::new(seed.rotate_left(16))),
             uses_manual_mode: !is_calm && seed % 16 == 3,
+            checks: Rng::new(seed.rotate_left(8)),
             ending: Rng::new(seed.rotate_left(48)),
             approval,
             is_verbose,
@@ -278,6 +287,9 @@ impl Sequence {
         } else if self.has(Feature::Tags) {
             world.follow_tags();
         }
+        if self.has(Feature::HelmRelease) {
+            world.install_with_helm();
+        }
         if self.has(Feature::LowLimit) {
             value_mut(&mut world.observed.neighbours).release_limit =
                 ReleaseLimit::Set("3".to_owned());
@@ -318,6 +330,9 @@ impl Sequence {
         let moves = MOVES.0 + self.rng.roll(MOVES.1 - MOVES.0 + 1);
         (0..moves).try_for_each(|_| self.random_move())?;
 
+        if self.has(Feature::HelmRelease) {
+            self.shop.annotate("checked", Some("no-hook"));
+        }
         self.come_to_rest()?;
         self.have_accidents()?;
         self.mend()?;
@@ -363,8 +378,23 @@ impl Sequence {
             48 => self.refuse_writes(index),
             _ => self.shop.members[index].disturb(),
         }
+        self.maybe_check();
         self.maybe_deploy()?;
         self.maybe_trouble(30)
+    }
+
+    /// Now and then, an upgrade through `belay` reaches some of the workloads.
+    fn maybe_check(&mut self) {
+        if !self.has(Feature::HelmRelease) || self.checks.roll(4) != 0 {
+            return;
+        }
+
+        let seen = *self.checks.pick(&["no-hook", "no-hook", "hook", "not-seen"]);
+        let reached = 1 + self.checks.roll(4);
+        self.log(|| format!("belay sees {seen} for {reached} workloads"));
+        for member in self.shop.members.iter_mut().take(reached) {
+            member.annotate("checked", Some(seen));
+        }
     }
 
     /// Now and then, a person names a version, which need not exist.

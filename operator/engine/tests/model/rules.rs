@@ -1,5 +1,7 @@
 //! Invariants of the operator's writes.
 
+use std::collections::BTreeSet;
+
 use belay_api::{
     AnnotationPrefix, Release, Rollback,
     release::{Activation, ReleaseStatus, Verdict},
@@ -66,7 +68,9 @@ impl World {
         let deployment = &self.deployment;
         let named: Vec<_> = intent.images.iter().map(|intended| &intended.container).collect();
         let all: Vec<_> = deployment.containers.iter().map(|container| &container.name).collect();
-        if named != all {
+        if named != all
+            || intent.followed.iter().collect::<BTreeSet<_>>() != all.into_iter().collect()
+        {
             return Err("not exactly the followed containers");
         }
 

@@ -324,7 +324,7 @@ impl Case {
         false
     }
 
-    /// Models server-side apply for the images and one annotation.
+    /// Models server-side apply for the images and their annotations.
     fn apply(&mut self, intent: &Intent) {
         let now = self.now;
         assert_eq!(intent.precondition.resource_version, self.workload().resource_version);
@@ -345,6 +345,8 @@ impl Case {
         let workload = self.workload();
         workload.annotations.insert("belay.dev/release".to_owned(), intent.release.clone());
         workload.annotation_owners = vec![held_by(US, true, now)];
+        workload.annotations.insert("belay.dev/followed".to_owned(), followed(intent));
+        workload.followed_owners = vec![held_by(US, true, now)];
         self.changed();
 
         match self.fate {
@@ -352,6 +354,10 @@ impl Case {
             Fate::Succeeds => self.complete(),
         }
     }
+}
+
+fn followed(intent: &Intent) -> String {
+    intent.followed.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// The conflict that an unforced apply would get.
@@ -364,6 +370,10 @@ fn conflict(workload: &WorkloadFacts, intent: &Intent) -> Option<RefusalCause> {
     let annotation = workload.annotations.get("belay.dev/release");
     if annotation.is_some_and(|value| *value != intent.release) {
         owners.extend(workload.annotation_owners.clone());
+    }
+    let listed = workload.annotations.get("belay.dev/followed");
+    if listed.is_some_and(|value| *value != followed(intent)) {
+        owners.extend(workload.followed_owners.clone());
     }
 
     let mut managers: Vec<_> = owners

@@ -18,7 +18,7 @@ fn recreated(version: &str) -> Case {
     recreate(Case::moved(3 * HOUR, Some(2 * HOUR)), version)
 }
 
-fn recreate(mut case: Case, version: &str) -> Case {
+pub(crate) fn recreate(mut case: Case, version: &str) -> Case {
     let now = case.now;
     let workload = case.workload();
     "uid-new".clone_into(&mut workload.uid);

@@ -138,6 +138,7 @@ impl Case {
             annotations,
             lacks_copied_settings: false,
             annotation_owners: Vec::new(),
+            followed_owners: Vec::new(),
             undo: None,
             selector_to_share: None,
             applied: AppliedContainers::default(),

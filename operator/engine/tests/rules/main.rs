@@ -25,6 +25,7 @@ mod ended_pods;
 mod events;
 mod failure_log;
 mod failures;
+mod first_update;
 mod fixed_tag;
 mod foreign_image;
 mod foreign_rollout;

@@ -75,7 +75,9 @@ impl Story {
 
     fn settings(&mut self) -> Annotations {
         let mut settings = self.case.workload().annotations.clone();
-        settings.retain(|key, _| key != "belay.dev/held" && key != "belay.dev/release");
+        settings.retain(|key, _| {
+            !["belay.dev/held", "belay.dev/release", "belay.dev/followed"].contains(&key.as_str())
+        });
         settings
     }
 }

@@ -1,9 +1,10 @@
-//! The writes to a workload: a server-side apply of images and the `release` annotation, a
-//! patch of Belay's other annotations, and an apply that shares a Deployment's selector.
+//! The writes to a workload: a server-side apply of images with the annotations `release` and
+//! `followed`, a patch of Belay's other annotations, and an apply that shares a selector.
 
 use std::collections::BTreeMap;
 
 use belay_api::{
+    AnnotationPrefix,
     annotations::AnnotationKey,
     limits,
     names::{ANNOTATIONS_FIELD_MANAGER, SELECTOR_FIELD_MANAGER},
@@ -96,7 +97,7 @@ impl Writer {
         }
     }
 
-    /// Applies the images and the `release` annotation of `intent`.
+    /// Applies the images and the annotations of `intent`.
     pub(super) async fn apply(
         &self,
         scope: WriteScope<'_>,
@@ -115,8 +116,8 @@ impl Writer {
         let kind: WorkloadKind =
             workload.kind.parse().map_err(|error| RequestError::unsendable(&operation, error))?;
 
-        let release_key = self.settings.prefix.key(AnnotationKey::Release);
-        let body = apply_body(scope.namespace, kind, workload, intent, &release_key);
+        let annotations = applied_annotations(intent, &self.settings.prefix);
+        let body = apply_body(scope.namespace, kind, workload, intent, &annotations);
         let params = PatchParams::apply(&self.settings.field_manager).validation_strict();
         let params = PatchParams { force: intent.force, dry_run, ..params };
         let workloads = workload_request_builder(kind, scope.namespace);
@@ -126,7 +127,7 @@ impl Writer {
             Ok(workload) => {
                 let manager = &self.settings.field_manager;
                 let unexpected_ownership =
-                    describe_unexpected_ownership(&workload, intent, &release_key, manager);
+                    describe_unexpected_ownership(&workload, intent, &annotations, manager);
                 Ok(WriteResult::Applied { workload: Box::new(workload), unexpected_ownership })
             }
             // The workload is gone, so the API server has tried to create it. That is a change
@@ -137,6 +138,14 @@ impl Writer {
     }
 }
 
+fn applied_annotations(intent: &Intent, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
+    let followed: Vec<_> = intent.followed.iter().map(ToString::to_string).collect();
+    BTreeMap::from([
+        (prefix.key(AnnotationKey::Release), intent.release.clone()),
+        (prefix.key(AnnotationKey::Followed), followed.join(",")),
+    ])
+}
+
 /// Builds the apply body, with only the fields that Belay owns. The uid guards against a recreated
 /// workload of the same name, and the resourceVersion against changes since the plan was made.
 fn apply_body(
@@ -144,7 +153,7 @@ fn apply_body(
     kind: WorkloadKind,
     workload: &WorkloadFacts,
     intent: &Intent,
-    release_key: &str,
+    annotations: &BTreeMap<String, String>,
 ) -> Value {
     let mut pod = Map::new();
     for (list, is_init) in [("initContainers", true), ("containers", false)] {
@@ -168,7 +177,7 @@ fn apply_body(
         "namespace": namespace,
         "uid": intent.precondition.uid,
         "resourceVersion": intent.precondition.resource_version,
-        "annotations": { release_key: intent.release },
+        "annotations": annotations,
     });
     body
 }
@@ -178,7 +187,7 @@ fn apply_body(
 fn describe_unexpected_ownership(
     workload: &WorkloadObject,
     intent: &Intent,
-    release_key: &str,
+    annotations: &BTreeMap<String, String>,
     manager: &str,
 ) -> Option<String> {
     let entries = workload.metadata.managed_fields.as_deref().unwrap_or_default();
@@ -191,7 +200,9 @@ fn describe_unexpected_ownership(
         applied.push(container.clone().join(Element::field("image")));
         applied.push(container);
     }
-    applied.push(FieldPath::of_fields(["metadata", "annotations", release_key]));
+    for key in annotations.keys() {
+        applied.push(FieldPath::of_fields(["metadata", "annotations", key]));
+    }
 
     let Some(entry) = ownership.entry(&Identity::applier(manager)) else {
         let undecodable = ownership.undecodable().iter().find(|entry| entry.manager == manager);

@@ -79,6 +79,7 @@ fn intent(force: bool) -> Intent {
         generation: 3,
         images: vec![image(false, "app", "r/web:2"), image(true, "migrate", "r/web:2")],
         release: "web-target-1234567".into(),
+        followed: vec!["app".parse().unwrap(), "init:migrate".parse().unwrap()],
         force,
         reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,
@@ -222,7 +223,10 @@ async fn an_apply_contains_only_the_images_and_the_annotation(
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {
             "name": "web", "namespace": "shop", "uid": "u-1", "resourceVersion": "7",
-            "annotations": { "example.com/release": "web-target-1234567" },
+            "annotations": {
+                "example.com/release": "web-target-1234567",
+                "example.com/followed": "app,init:migrate",
+            },
         },
         "spec": { "template": { "spec": {
             "initContainers": [{ "name": "migrate", "image": "r/web:2" }],
@@ -245,7 +249,9 @@ async fn an_apply_omits_an_empty_list_of_containers() {
 fn intended_fields() -> Value {
     let item = json!({ ".": {}, "f:name": {}, "f:image": {} });
     json!({
-        "f:metadata": { "f:annotations": { "f:example.com/release": {} } },
+        "f:metadata": {
+            "f:annotations": { "f:example.com/release": {}, "f:example.com/followed": {} },
+        },
         "f:spec": { "f:template": { "f:spec": {
             "f:containers": { "k:{\"name\":\"app\"}": item },
             "f:initContainers": { "k:{\"name\":\"migrate\"}": item },

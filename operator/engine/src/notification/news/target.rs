@@ -5,7 +5,7 @@ use belay_api::{
     annotations::AnnotationKey,
     conditions::{find, find_true},
     reasons::{PassiveReason, PolicyProblem, RollbackBlockedReason},
-    target::{Note, StalledReason, TargetStatus},
+    target::{Gate, Note, StalledReason, TargetStatus},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -35,6 +35,7 @@ impl NotifiedTarget<'_> {
             self.crash_event(old_conditions, after),
             before.and_then(|before| self.hold_event(before, after)),
             self.observed_update_event(before, after),
+            self.unchecked_event(old_conditions, after),
         ];
         events.into_iter().flatten().collect()
     }
@@ -204,6 +205,17 @@ impl NotifiedTarget<'_> {
                 any_condition,
             )
         })
+    }
+
+    /// Announces that the first update or pin waits for a change in the pipeline.
+    fn unchecked_event(&self, before: &[Condition], after: &TargetStatus) -> Option<Event> {
+        let note = new_note(Note::NotChecked, before, after)?;
+        let mut candidates = after.candidates.iter();
+        let waiting = candidates.find(|candidate| candidate.known_gate() == Some(Gate::NotChecked));
+
+        let to = waiting.map(|candidate| candidate.tag.as_str());
+        let event = self.event(EventKind::Offered, running_tag(after), to, note);
+        Some(Event { cause: clip_cause(&note.message), ..event })
     }
 
     fn notes_of_chosen_candidate(&self, status: &TargetStatus) -> Option<String> {

@@ -24,6 +24,7 @@ use crate::{
         rollback::failure::failed_rollback,
         source::fixed_tag,
         target_view::Target,
+        unchecked,
     },
     selection::{Candidate, Obstacle, Selected, Selection},
     support::{message::Message, time},
@@ -97,11 +98,7 @@ pub(super) fn choose(target: &Target<'_>, rollout: &Rollout, findings: &mut Find
         denied::keep_refusal(target, candidate, findings);
     }
 
-    let gate = match own_rollout.or(foreign_rollout) {
-        Some(message) => Some(ClosedGate::new(Gate::InFlight, message)),
-        None => check_gates(target, candidate, findings),
-    };
-    if let Some(closed) = gate {
+    if let Some(closed) = first_gate(target, candidate, own_rollout.or(foreign_rollout), findings) {
         findings.stop_at_gate(&candidate.tag, closed);
         return Updates { cleared: None, waiting };
     }
@@ -163,9 +160,23 @@ pub(crate) fn gate_after_selection(
     let unreported = &mut Findings::default();
     let obstacle = why_in_flight(target, rollout)
         .or_else(|| foreign_rollout::check(target, rollout, unreported));
-    match obstacle {
+    first_gate(target, candidate, obstacle, unreported)
+}
+
+/// The first gate at which a selected candidate waits. `in_flight` says what is under way.
+fn first_gate(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    in_flight: Option<&str>,
+    findings: &mut Findings,
+) -> Option<ClosedGate> {
+    if let Some(closed) = unchecked::gate(target, findings) {
+        return Some(closed);
+    }
+
+    match in_flight {
         Some(message) => Some(ClosedGate::new(Gate::InFlight, message)),
-        None => check_gates(target, candidate, unreported),
+        None => check_gates(target, candidate, findings),
     }
 }
 
@@ -212,10 +223,10 @@ pub(super) fn ready_update(target: &Target<'_>) -> Option<String> {
     let unreported = &mut Findings::default();
     let selection = select::run_with_request(target, unreported)?;
     let next = selection.chosen()?;
-    check_gates(target, next, unreported).is_none().then(|| next.tag.to_string())
+    first_gate(target, next, None, unreported).is_none().then(|| next.tag.to_string())
 }
 
-/// The first gate at which a selected candidate waits, apart from a rollout that is under way.
+/// The first gate after `InFlight` at which a selected candidate waits.
 pub(super) fn check_gates(
     target: &Target<'_>,
     candidate: &Candidate,

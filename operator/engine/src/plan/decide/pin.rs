@@ -24,6 +24,7 @@ use crate::{
         new_release::{Origin, create_release},
         source::{fixed_tag, registry},
         target_view::Target,
+        unchecked,
     },
     support::time,
     version::VersionId,
@@ -70,6 +71,15 @@ pub(super) fn pin_running_digest<'a>(
         || !target.settings.gate_problems.is_empty()
         || fixed_tag::describe_unrelated_images(target).is_some()
     {
+        return Continue(NoPin::NotYet);
+    }
+
+    // This may take weeks, so it comes before the pods and the registry are read. It is not shown
+    // as progress, from whose start the deadline of the workload's next rollout would count.
+    if let Some(closed) = unchecked::gate(target, findings) {
+        if let Some((version, _)) = target.fixed_tag_version() {
+            findings.stop_at_gate(&version.tag, closed);
+        }
         return Continue(NoPin::NotYet);
     }
 

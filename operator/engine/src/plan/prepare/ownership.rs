@@ -76,6 +76,7 @@ pub(super) fn build_intent(
         generation: workload.rollout.generation,
         images,
         release: name(change.release).to_owned(),
+        followed: target.settings.containers.clone(),
         force,
         reason: change.reason(),
         attempt: change.rollback.map(|attempt| attempt.number),
@@ -170,6 +171,13 @@ fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
     let mut annotation_entries =
         target.workload.annotation_owners.iter().filter(|owner| owner.manager == manager);
 
+    // An apply takes only the fields that it changes. So whoever once wrote all annotations may
+    // share `followed` long after losing the others.
+    if image_entries.is_empty()
+        && target.workload.followed_owners.iter().any(|owner| owner.manager == manager)
+    {
+        return true;
+    }
     // After `kubectl rollout undo`, kubectl may still share Belay's own annotation, but no image.
     if target.owns_images() && image_entries.is_empty() {
         return annotation_entries.next().is_some();

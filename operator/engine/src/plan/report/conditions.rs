@@ -228,6 +228,10 @@ pub(super) fn assess_health(
         && let Some(ready) = settled_readiness(target, rollout)
     {
         ready
+    } else if target.runs_bare_tag()
+        && let Some((_, why)) = conclusions.notes.get(Note::NotChecked.as_str())
+    {
+        ReadyCondition::new(Unknown, TargetReadyReason::Unknown, format!("the pin waits: {why}"))
     } else {
         ReadyCondition::new(Unknown, TargetReadyReason::Progressing, "")
     };

@@ -18,6 +18,7 @@ use crate::{
         group, migration, pause,
         source::{fixed_tag, poll_failure, sightings, withdrawn},
         target_view::Target,
+        unchecked,
     },
     version::TagTemplate,
 };
@@ -30,6 +31,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     fixed_tag::report(target, findings);
     sightings::report(target, findings);
     withdrawn::report(target, findings);
+    unchecked::keep_note(target, findings);
 
     if !target.settings.gate_problems.is_empty() {
         let problems: Vec<_> =

@@ -128,7 +128,7 @@ fn how_to_open(target: &Target<'_>, gate: Gate, next: &str) -> Option<String> {
     let namespace = &target.observed.namespace;
 
     let command = match gate {
-        Gate::Approval | Gate::Window => {
+        _ if gate.is_opened_by_approval() => {
             format!("{} {version} --now", target.plugin_command("approve"))
         }
         // The target has no hold of its own, so its namespace is frozen.

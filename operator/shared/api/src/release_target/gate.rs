@@ -2,12 +2,13 @@
 //!
 //! The plugin, the groups, the CRD and the reference all need to know the gates. They read this
 //! table, so a new gate needs only one row here. A row has the [`UpdateStep`] at which the gate
-//! stops a candidate, how much [`Attention`] a person should pay, and what the rest of a group does
-//! meanwhile. The list after `=>` holds the next steps that Belay suggests, and the doc comment is
-//! the description that users read.
+//! stops a candidate, how much [`Attention`] a person should pay, what the rest of a group does
+//! meanwhile, what opens the gate, and the words for a version that is there. The list after `=>`
+//! holds the next steps that Belay suggests, and the doc comment is the description that users read.
 
 use self::{
     Attention::{Ignored, Mentioned, Needed, Quiet, Requested, Shown},
+    OpenedBy::{Approver, Other},
     RestOfGroup::{GoesOn, Waits},
 };
 use super::UpdateStep::{self, Image, Policy, Release};
@@ -15,8 +16,8 @@ use crate::{
     next_step::{
         NEWER_OR_ALLOW,
         NextStep::{
-            Advice, Allow, Approve, ApproveNow, DescribeJob, History, JobLogs, Reject, Resume,
-            Status, Watch,
+            Advice, Allow, Approve, ApproveNow, DescribeJob, Doctor, History, JobLogs, Reject,
+            Resume, Status, Watch,
         },
     },
     values::table,
@@ -46,73 +47,99 @@ enum RestOfGroup {
     GoesOn,
 }
 
+/// What lets a version through a gate.
+#[derive(PartialEq, Eq)]
+enum OpenedBy {
+    /// `kubectl release approve`.
+    Approver,
+    /// An approval does not help.
+    Other,
+}
+
 table! {
     "gate";
     /// The reason why a candidate does not become the next Release. A candidate without a gate is
     /// eligible. A candidate meets the gates in this order.
-    pub enum Gate: (Option<UpdateStep>, Attention, RestOfGroup) {
+    pub enum Gate: (Option<UpdateStep>, Attention, RestOfGroup, OpenedBy, &'static str) {
         /// The release is a draft.
-        Draft = "Draft", (Some(Policy), Ignored, Waits)
+        Draft = "Draft", (Some(Policy), Ignored, Waits, Other, "is not deployed")
             => [Advice("publish the release on GitHub")],
         /// The tag does not match `tag-pattern`, or it differs from the running tag in its product,
         /// variant or numbering scheme. Belay also skips a tag that is not an image, or whose image
         /// is far older than the running one.
-        Pattern = "Pattern", (Some(Policy), Ignored, Waits)
+        Pattern = "Pattern", (Some(Policy), Ignored, Waits, Other, "is not deployed")
             => [Advice("correct the `tag-pattern` annotation if it should count")],
         /// The release is a prerelease.
-        Prerelease = "Prerelease", (Some(Policy), Ignored, Waits)
+        Prerelease = "Prerelease", (Some(Policy), Ignored, Waits, Other, "is not deployed")
             => [Advice("set `prereleases: \"true\"` with `range` to follow those too")],
         /// The version is outside `range`, or the tag contains no version.
-        Range = "Range", (Some(Policy), Ignored, Waits)
+        Range = "Range", (Some(Policy), Ignored, Waits, Other, "is outside the range")
             => [Advice("widen the `range` annotation if it should count")],
         /// The version is not higher than the running one.
-        Lower = "Lower", (None, Quiet, Waits) => [History],
+        Lower = "Lower", (None, Quiet, Waits, Other, "is not deployed")
+            => [History],
         /// Belay cannot work out the release's image tag, because `tag-template` is missing or
         /// gives an invalid tag.
-        InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits)
+        InvalidTag = "InvalidTag", (Some(Policy), Ignored, Waits, Other, "is not deployed")
             => [Advice("correct the `tag-template` annotation")],
         /// The release is blocked, because a person rejected it, or because it or a higher version
         /// failed or was rolled back.
-        Blocked = "Blocked", (Some(Release), Needed, Waits) => [NEWER_OR_ALLOW, Allow],
+        Blocked = "Blocked", (Some(Release), Needed, Waits, Other, "is blocked")
+            => [NEWER_OR_ALLOW, Allow],
         /// The release is younger than `min-age`, or a fixed tag has only just gone back to a
         /// digest that ran before.
-        Age = "Age", (Some(Release), Mentioned, Waits),
+        Age = "Age", (Some(Release), Mentioned, Waits, Other, "is too new"),
         /// The target is on hold.
-        Hold = "Hold", (Some(Release), Shown, Waits) => [Resume],
+        Hold = "Hold", (Some(Release), Shown, Waits, Other, "waits for the hold to end")
+            => [Resume],
         /// The update waits until a person approves it.
-        Approval = "Approval", (Some(Release), Requested, Waits) => [Approve, Reject],
+        Approval = "Approval", (Some(Release), Requested, Waits, Approver, "waits for an approval")
+            => [Approve, Reject],
         /// The update waits for the next `window`.
-        Window = "Window", (Some(Release), Shown, Waits) => [ApproveNow],
+        Window = "Window", (Some(Release), Shown, Waits, Approver, "waits for its time window")
+            => [ApproveNow],
         /// Another version comes first, because it passes every check or is higher and waits too.
-        Outranked = "Outranked", (None, Quiet, Waits),
+        Outranked = "Outranked", (None, Quiet, Waits, Other, "is not deployed"),
+        /// The first update of a Helm release waits until an install or upgrade through `belay` has
+        /// checked the chart. If the chart may have a hook, a setting must also say who migrates.
+        NotChecked = "NotChecked",
+            (Some(Release), Needed, Waits, Other, "waits for a check of its Helm release")
+            => [Doctor],
         /// A rollout, a Rollback or a restore from backup must finish first, or the workload is
         /// paused.
-        InFlight = "InFlight", (Some(Release), Shown, Waits) => [Watch],
+        InFlight = "InFlight", (Some(Release), Shown, Waits, Other, "waits for its turn")
+            => [Watch],
         /// The release failed on another target of the namespace.
-        FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits)
+        FailedElsewhere = "FailedElsewhere", (Some(Release), Needed, Waits, Other, "is blocked")
             => [NEWER_OR_ALLOW, Allow],
         /// The registry does not have the image yet.
-        WaitingForImage = "WaitingForImage", (Some(Image), Needed, Waits)
+        WaitingForImage = "WaitingForImage",
+            (Some(Image), Needed, Waits, Other, "waits for its image")
             => [Advice("check that the build pushed the image")],
         /// The registry denies access.
-        RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits) => [
-            Advice("check the pull secret, and that Belay's value `registry.pullSecretNamespaces` \
-                    lists the namespace")
-        ],
+        RegistryDenied = "RegistryDenied", (Some(Image), Needed, Waits, Other, "cannot be checked")
+            => [Advice("check the pull secret, and that Belay's value \
+                        `registry.pullSecretNamespaces` lists the namespace")],
         /// The registry is unreachable, failing or rate-limiting requests.
-        RegistryUnavailable = "RegistryUnavailable", (Some(Image), Needed, Waits),
+        RegistryUnavailable = "RegistryUnavailable",
+            (Some(Image), Needed, Waits, Other, "cannot be checked"),
         /// The image lacks the platform of a node that the pods can run on.
-        PlatformMissing = "PlatformMissing", (Some(Image), Needed, Waits)
+        PlatformMissing = "PlatformMissing",
+            (Some(Image), Needed, Waits, Other, "waits for its image")
             => [Advice("push the image for that platform too")],
         /// A Release of this tag exists, and the tag names another image now.
-        TagMoved = "TagMoved", (Some(Image), Needed, Waits)
+        TagMoved = "TagMoved", (Some(Image), Needed, Waits, Other, "is not deployed")
             => [Advice("publish a new release instead of moving a tag")],
         /// This target is ready for the release, but another member of its group is not.
-        WaitingForGroup = "WaitingForGroup", (Some(Release), Shown, GoesOn) => [Status],
+        WaitingForGroup = "WaitingForGroup",
+            (Some(Release), Shown, GoesOn, Other, "waits for its group")
+            => [Status],
         /// The operator has reached `maxConcurrentRollouts`.
-        ConcurrencyLimit = "ConcurrencyLimit", (Some(Release), Shown, GoesOn),
+        ConcurrencyLimit = "ConcurrencyLimit",
+            (Some(Release), Shown, GoesOn, Other, "waits for its turn"),
         /// The migration that `before` names has not succeeded for this release yet.
-        WaitingForMigration = "WaitingForMigration", (Some(Release), Shown, GoesOn)
+        WaitingForMigration = "WaitingForMigration",
+            (Some(Release), Shown, GoesOn, Other, "waits for its migration")
             => [DescribeJob, JobLogs],
     }
 }
@@ -121,19 +148,31 @@ impl Gate {
     /// The step at which this gate stops a candidate. It is `None` if the candidate would not be an
     /// update anyway.
     pub fn step(self) -> Option<UpdateStep> {
-        let (step, _, _) = self.row();
+        let (step, ..) = self.row();
         step
     }
 
     /// How prominently `kubectl release status` shows a candidate at this gate.
     pub fn attention(self) -> Attention {
-        let (_, attention, _) = self.row();
+        let (_, attention, ..) = self.row();
         attention
     }
 
     /// Whether the other members of a group wait for a member that is at this gate.
     pub fn holds_group(self) -> bool {
-        let (_, _, rest_of_group) = self.row();
+        let (_, _, rest_of_group, ..) = self.row();
         rest_of_group == Waits
+    }
+
+    /// Whether a person can let a version through this gate with `approve`.
+    pub fn is_opened_by_approval(self) -> bool {
+        let (.., opened_by, _) = self.row();
+        opened_by == Approver
+    }
+
+    /// Completes a sentence that begins with a version at this gate.
+    pub fn phrase(self) -> &'static str {
+        let (.., phrase) = self.row();
+        phrase
     }
 }

@@ -178,6 +178,9 @@ table! {
         GroupMismatch = "GroupMismatch", Policy => [
             Advice("give every member the same value of the annotation that the message names")
         ],
+        /// The members of the group have run different versions for a minute, and no rollout will
+        /// bring them together.
+        GroupSplit = "GroupSplit", Release => [Advice("put all members on one version"), History],
         /// The migration cannot start: migrations are disabled, its CronJob is missing, not
         /// suspended or unsuitable, or the API server refuses its Job or the Job's pod.
         MigrationCannotStart = "MigrationCannotStart", Release => [
@@ -213,7 +216,11 @@ impl StalledReason {
     pub fn is_ended_by_update(self) -> bool {
         matches!(
             self,
-            Self::Broken | Self::MigrationFailed | Self::RollbackFailed | Self::Withdrawn
+            Self::Broken
+                | Self::MigrationFailed
+                | Self::RollbackFailed
+                | Self::Withdrawn
+                | Self::GroupSplit
         )
     }
 
@@ -277,6 +284,12 @@ named_values! {
         /// Belay will not deploy a release that may be the next one, because it is not sure of
         /// that, or because the running version is above the range.
         NextReleaseUnclear = "NextReleaseUnclear",
+        /// A first update or pin has had to wait at the gate `NotChecked`, and the chat has heard
+        /// of it. The note stays until that gate is open.
+        NotChecked = "NotChecked" => [Why],
+        /// The members of the group run different versions, and none of them is rolling out. After
+        /// a minute they stall with `GroupSplit`.
+        MembersApart = "MembersApart",
         /// The workload names a fixed tag without a digest, so a new pod may pull any image of that
         /// tag.
         NotPinned = "NotPinned",
