@@ -48,9 +48,14 @@ impl Applier {
     /// The argument that accepts the images of the input, or only that of one workload.
     pub(crate) fn accept_option(self, workload: Option<&str>) -> String {
         let name = workload.map(|name| format!("={name}")).unwrap_or_default();
+        self.option(&format!("--accept-image{name}"))
+    }
+
+    /// One of `belay`'s options, as the user passes it.
+    pub(crate) fn option(self, option: &str) -> String {
         match self {
-            Self::Helm => quote(&format!("--post-renderer-args=--accept-image{name}")).into_owned(),
-            Self::Kubectl => format!("belay {}", quote(&format!("--accept-image{name}"))),
+            Self::Helm => quote(&format!("--post-renderer-args={option}")).into_owned(),
+            Self::Kubectl => format!("belay {}", quote(option)),
         }
     }
 

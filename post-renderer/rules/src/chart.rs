@@ -10,7 +10,7 @@ use belay_api::{
 use belay_ownership::FieldPath;
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
-    annotations::{Source, is_unknown},
+    annotations::{Migrator, Source, is_unknown},
     is_setting,
     version::Version,
 };
@@ -32,7 +32,11 @@ pub enum Runs {
     Always,
     /// As a hook of each upgrade.
     AtUpgrades,
-    /// Only once, as a Job, a Pod, or a hook that does not belong to an upgrade.
+    /// As a Job that upgrades create anew, such as one that is named after the revision.
+    AsNewJob,
+    /// As a Job of which nothing shows whether the next upgrade creates it anew.
+    AsJob,
+    /// Only once, as a Job that stays, a Pod, or a hook that does not belong to an upgrade.
     Once,
 }
 
@@ -60,8 +64,10 @@ impl ChartWorkload {
         let (kind, name) = kind_and_name(object);
         let runs = if hooks::runs_in_upgrade(object) {
             Runs::AtUpgrades
-        } else if hooks::is_hook(object) || matches!(kind, "Job" | "Pod") {
+        } else if hooks::is_hook(object) || kind == "Pod" {
             Runs::Once
+        } else if kind == "Job" {
+            if jobs::is_made_to_run_again(object) { Runs::AsNewJob } else { Runs::AsJob }
         } else {
             Runs::Always
         };
@@ -143,10 +149,15 @@ impl ChartWorkload {
 
     /// The containers that the operator will update. The first one's image stands for the workload.
     pub fn followed(&self) -> Vec<&LiveContainer> {
-        if !self.is_followable()
-            || self.setting(AnnotationKey::Repo).is_none()
-            || self.setting(AnnotationKey::Mode) == Some(Mode::Observe.as_str())
-        {
+        if self.setting(AnnotationKey::Mode) == Some(Mode::Observe.as_str()) {
+            return Vec::new();
+        }
+        self.followed_in_any_mode()
+    }
+
+    /// Like [`Self::followed`], but also in the mode `observe`.
+    pub(crate) fn followed_in_any_mode(&self) -> Vec<&LiveContainer> {
+        if !self.is_followable() || self.setting(AnnotationKey::Repo).is_none() {
             return Vec::new();
         }
 
@@ -177,9 +188,7 @@ impl ChartWorkload {
 
     /// Whether only a person or a CI job can start a minor version, which may need a migration.
     pub fn leaves_migrations_to_a_person(&self) -> bool {
-        let approval = self.setting(AnnotationKey::Approval).and_then(|text| text.parse().ok());
-        matches!(approval, Some(Approval::Minor | Approval::All))
-            || self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL)
+        Migrator::waits_for_person(|key| self.setting(key))
     }
 
     /// The least approval that stops such a version. A fixed tag has no minor versions.
@@ -301,20 +310,6 @@ impl<'a> Chart<'a> {
         [workload].into_iter().chain(others)
     }
 
-    /// Names the hooks that Belay's updates would skip: those with an image that the workload or
-    /// its group follows, unless they have a migration or skip hooks on purpose.
-    pub fn skipped_hooks(self, workload: &'a ChartWorkload) -> Vec<String> {
-        if self.migration(workload).is_some() || self.skips_hooks(workload) {
-            return Vec::new();
-        }
-
-        let followed: Vec<_> = self.members(workload).flat_map(ChartWorkload::followed).collect();
-        let hooks = self.upgrade_hooks().filter(|hook| {
-            followed.iter().any(|container| hook.runs_a_version_of(&container.image))
-        });
-        hooks.map(ChartWorkload::short_name).collect()
-    }
-
     pub(crate) fn upgrade_hooks(self) -> impl Iterator<Item = &'a ChartWorkload> {
         self.workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades)
     }
@@ -396,6 +391,7 @@ pub(crate) mod tests {
                 annotations.insert(hooks::ANNOTATION.to_owned(), "pre-upgrade".into());
                 ("batch/v1", "Job", spec)
             }
+            "Job" => ("batch/v1", "Job", spec),
             "CronJob" => ("batch/v1", "CronJob", json!({ "jobTemplate": { "spec": spec } })),
             "ScaledJob" => ("keda.sh/v1alpha1", "ScaledJob", json!({ "jobTargetRef": spec })),
             kind => ("apps/v1", kind, spec),

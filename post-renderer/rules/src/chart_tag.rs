@@ -94,7 +94,7 @@ impl<'a> TagFacts<'a> {
 }
 
 /// The images as the operator applied them, before admission control could change them.
-fn images(release: &Release) -> impl Iterator<Item = &str> {
+pub(crate) fn images(release: &Release) -> impl Iterator<Item = &str> {
     release.status.iter().flat_map(|status| &status.images).map(|image| image.asked.as_str())
 }
 

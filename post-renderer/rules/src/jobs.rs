@@ -46,6 +46,18 @@ pub fn is_immutable(object: &Value) -> bool {
     object["kind"] == "Job" && !is_hook(object)
 }
 
+/// Whether a Job shows by itself that upgrades create it anew: it is deleted once it has finished,
+/// or its name changes with its image's tag.
+pub(crate) fn is_made_to_run_again(job: &Value) -> bool {
+    let (_, name) = kind_and_name(job);
+    let mut tags = images(job).into_iter().filter_map(|image| tag_of(image.image));
+    // A tag such as `main` never changes, and may be part of any word.
+    let is_named_after_tag =
+        tags.any(|tag| !numbers_in(&tag).is_empty() && has_tag_in_name(name, &tag));
+
+    is_named_after_tag || !job["spec"]["ttlSecondsAfterFinished"].is_null()
+}
+
 /// The fields that lead to the pod's spec, with dots between them.
 pub(crate) fn pod_spec_path(object: &Value) -> Option<&'static str> {
     match (object["apiVersion"].as_str()?, object["kind"].as_str()?) {
@@ -348,11 +360,7 @@ fn is_named_after(object: &Value, image: &str, live: &str) -> bool {
     let Some(live_tag) = tag_of(live) else { return false };
     let (_, name) = kind_and_name(object);
 
-    // Charts shorten a commit, and drop a `v` or the punctuation.
-    let tag = tag.to_lowercase();
-    let bare_tag = without_punctuation(tag.trim_start_matches('v').trim_start_matches("sha"));
-    let short_tag = bare_tag.get(..SHORT_COMMIT_CHARS).unwrap_or(&bare_tag);
-    if without_punctuation(name).contains(short_tag) {
+    if has_tag_in_name(name, &tag) {
         return true;
     }
 
@@ -363,6 +371,14 @@ fn is_named_after(object: &Value, image: &str, live: &str) -> bool {
     let equal_count = pairs.take_while(|(chart, live)| **chart == *live).count();
     let Some(distinctive) = tag_numbers.get(..=equal_count) else { return false };
     numbers_in(name).windows(distinctive.len()).any(|window| window == distinctive)
+}
+
+/// Charts shorten a commit, and drop a `v` or the punctuation.
+fn has_tag_in_name(name: &str, tag: &str) -> bool {
+    let tag = tag.to_lowercase();
+    let bare_tag = without_punctuation(tag.trim_start_matches('v').trim_start_matches("sha"));
+    let short_tag = bare_tag.get(..SHORT_COMMIT_CHARS).unwrap_or(&bare_tag);
+    !short_tag.is_empty() && without_punctuation(name).contains(short_tag)
 }
 
 fn without_punctuation(text: &str) -> String {

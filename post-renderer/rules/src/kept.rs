@@ -320,14 +320,8 @@ pub fn decide_like_rest_of_pod(
     Some(ImageVerdict::new(question, decision, "as the rest of its pod"))
 }
 
-/// Whether the operator would have run a migration for the image `accepted`. It runs none on the
-/// way back to a lower version.
-pub fn needs_migration(order: &Order, accepted: &str, running: &str) -> bool {
-    compare(order, accepted, running) != Some(Ordering::Less)
-}
-
 /// Formats the message about an accepted image that replaces `running`. `migration` is the CronJob
-/// of the annotation `before`, if the image [needs](needs_migration) it.
+/// of the annotation `before`, if `--skip-migration` lets the image start without it.
 pub fn describe_acceptance(
     question: &ImageQuestion<'_>,
     running: &str,
@@ -346,8 +340,8 @@ pub fn describe_acceptance(
             ". That counts as a rollback, so Belay blocks the version that ran".to_owned()
         }
         (_, Some(migration)) => format!(
-            ". Belay's migration, the CronJob {migration}, does not run for it. Unless a hook \
-             migrates, run `kubectl create job {} --from={} -n {}{}` after this {}",
+            ". Belay's migration, the CronJob {migration}, does not run for it. If that version \
+             needs it, run `kubectl create job {} --from={} -n {}{}` after this {}",
             job_name(migration, chart),
             quote(&format!("cronjob/{migration}")),
             quote(namespace),

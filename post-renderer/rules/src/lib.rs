@@ -8,6 +8,7 @@
 //!   chart has changed the field.
 //! - [`review`] looks at a [`chart`] as a whole, [`rollout`] at the live pods, and [`rollback`] at
 //!   a later rollback. They only give advice.
+//! - [`migration`] finds what a chart migrates with, and what the annotation `checked` says of it.
 //! - [`refusal`] finds the upgrades that would run the wrong version or skip its migration.
 //! - [`mark`], [`handover`] and [`loan`] say what `belay` itself writes to the cluster.
 //!
@@ -31,6 +32,7 @@ pub mod jobs;
 pub mod kept;
 pub mod loan;
 pub mod mark;
+pub mod migration;
 mod object;
 mod owned;
 pub mod owners;

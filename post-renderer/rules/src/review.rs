@@ -24,6 +24,7 @@ use belay_workload::{
     version::Version,
 };
 
+pub(crate) use self::application::are_siblings;
 pub use self::overrides::Override;
 use self::{application::Application, skew::Advice};
 use super::{
@@ -352,27 +353,48 @@ impl<'a> Chart<'a> {
         Some(Hint { is_refused, ..Hint::new(Topic::OtherProduct, workload, problem, fix) })
     }
 
-    /// Describes the hooks that Belay's updates would skip, if there are any.
+    /// Describes the hooks and Jobs that Belay's updates would skip, if there are any.
     pub fn skipped_hook_hint(self, workload: &'a ChartWorkload) -> Option<Hint> {
-        let hooks = self.skipped_hooks(workload);
-        if hooks.is_empty() {
+        let skipped = self.find_skipped(workload);
+        if skipped.is_empty() {
             return None;
         }
 
-        let noun = if hooks.len() == 1 { "hook" } else { "hooks" };
-        let problem = format!(
-            "Belay does not run hooks, so its updates start a new version without the Helm {noun} \
-             {}",
-            hooks.join(" and "),
-        );
-        let fix = format!(
-            "If a hook migrates data, {}. Or copy its Job into a suspended CronJob, and name that \
-             in {}. If no version needs the {noun}, add {}",
+        let names: Vec<_> = skipped.iter().map(|hook| hook.short_name()).collect();
+        let names = names.join(" and ");
+        let are_hooks = skipped.iter().all(|hook| hook.runs == Runs::AtUpgrades);
+        let noun = if are_hooks { "hook" } else { "Job" };
+        let plural = if skipped.len() == 1 { "" } else { "s" };
+
+        let problem = if are_hooks {
+            format!(
+                "Belay does not run hooks, so its updates start a new version without the Helm \
+                 hook{plural} {names}"
+            )
+        } else {
+            format!(
+                "Belay's updates change only the image, so they start a new version without \
+                 {names}, which an upgrade runs"
+            )
+        };
+        let fix = self.how_to_say_who_migrates(workload, noun, plural);
+        Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
+    }
+
+    /// Lists the settings that say who migrates. `noun` is what the chart may migrate with.
+    pub(crate) fn how_to_say_who_migrates(
+        self,
+        workload: &ChartWorkload,
+        noun: &str,
+        plural: &str,
+    ) -> String {
+        format!(
+            "If a {noun} migrates data, {}. Or copy its spec into a suspended CronJob, and name \
+             that in {}. If no version needs the {noun}{plural}, add {}",
             self.how_to_deploy_with_helm(workload),
             self.prefix.key(AnnotationKey::Before),
             self.annotation_line(AnnotationKey::Hooks, Hooks::Skip.as_str()),
-        );
-        Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
+        )
     }
 }
 
@@ -382,7 +404,7 @@ fn followed_image(workload: &ChartWorkload) -> Option<ImageRef> {
 }
 
 /// The major, minor and patch number of the version in an image's tag.
-fn release_numbers(image: &ImageRef) -> Option<[u64; 3]> {
+pub(crate) fn release_numbers(image: &ImageRef) -> Option<[u64; 3]> {
     let version = Version::find(image.tag()?)?;
     Some([0, 1, 2].map(|index| version.number(index)))
 }
@@ -408,9 +430,7 @@ fn likely_containers(workload: &ChartWorkload) -> Option<String> {
     let likely_image = parse_image(&likely.image);
     let same = workload.containers.iter().filter(|container| {
         container.image == likely.image
-            || likely_image
-                .as_ref()
-                .is_some_and(|image| application::are_siblings(image, &container.image))
+            || likely_image.as_ref().is_some_and(|image| are_siblings(image, &container.image))
     });
     Some(same.map(|container| container.name.to_string()).collect::<Vec<_>>().join(","))
 }
@@ -469,7 +489,9 @@ mod tests {
     #[case::in_an_argument("Deployment web FOLLOW app=:4.0 --image=r.example/agent:4.0", &[(Topic::OutOfReach, "r.example/agent in an argument of Deployment web")])]
     #[case::in_a_daemon_set("Deployment web FOLLOW app=:4.0; DaemonSet node app=r.example/node:4.0", &[(Topic::OutOfReach, "add `belay.dev/approval: minor`")])]
     #[case::a_listed_container("Deployment web FOLLOW @container=app app=:4.0 ctl=r.example/ctl:4.0", &[])]
-    #[case::in_a_hook("Deployment web FOLLOW app=:4.0; hook schema run=r.example/schema:4.0", &[(Topic::OutOfReach, "to Job schema")])]
+    #[case::in_a_hook("Deployment web FOLLOW app=:4.0; hook schema run=r.example/schema:4.0", &[(Topic::OutOfReach, "to Job schema"), (Topic::SkippedHook, "hook Job schema")])]
+    #[case::a_job_for_each_version("Deployment web FOLLOW app=:4.0; Job schema-4.0 run=:4.0", &[(Topic::SkippedHook, "without Job schema-4.0, which an upgrade runs")])]
+    #[case::another_job("Deployment web FOLLOW app=:4.0; Job seed run=:4.0", &[])]
     #[case::another_folder("Deployment web FOLLOW app=:4.0; Deployment db app=r.example/vendor/db:4.0", &[])]
     #[case::another_tag("Deployment web FOLLOW app=:4.0; Deployment db app=r.example/db:2.1", &[])]
     #[case::official_images("Deployment web @repo=acme/web app=nginx:4.0; Deployment db app=redis:4.0", &[])]

@@ -67,6 +67,10 @@ pub struct Settings {
     pub has_several_images: bool,
     /// Whether Helm runs hooks that the post-renderer never sees, as Helm 3 does.
     pub helm_hides_hooks: bool,
+    /// Whether the chart's hooks are those of the last revision, because this run's are hidden.
+    pub has_earlier_hooks: bool,
+    /// Helm's `--no-hooks`.
+    pub no_hooks: bool,
     /// Helm's `--take-ownership`.
     pub take_ownership: bool,
     /// `--offline`: no cluster is read, and nothing is kept.
@@ -95,6 +99,8 @@ impl Default for Settings {
             is_any_followed: false,
             has_several_images: false,
             helm_hides_hooks: false,
+            has_earlier_hooks: false,
+            no_hooks: false,
             take_ownership: false,
             offline: false,
             cluster_flags: ClusterFlags::default(),

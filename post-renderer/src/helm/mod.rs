@@ -6,10 +6,11 @@
 //!
 //! [`parent`] finds Helm among this process's ancestors. [`command_line`] parses its arguments,
 //! using the table in [`flags`], and [`environment`] reads its variables. [`unknown`] settles
-//! flags that the table lacks.
+//! flags that the table lacks. [`dry_run`] repeats the command, to see the hooks that Helm 3 hides.
 
 pub mod ask;
 pub mod command_line;
+pub mod dry_run;
 pub mod environment;
 // The table is public so that a test can compare it with Helm's help.
 #[doc(hidden)]

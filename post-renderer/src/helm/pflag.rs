@@ -22,6 +22,8 @@ pub(super) struct ParsedArguments<'a> {
     pub(super) problem: Option<ParseProblem>,
     /// The first flag that is not known and might take the next argument, with its dashes.
     pub(super) unknown_flag: Option<String>,
+    /// Whether a flag is not known, but has its value after `=` and so hides nothing.
+    pub(super) has_skipped_flag: bool,
 }
 
 /// Parses all arguments but the one at index `skip`, as the command of this scope does.
@@ -163,6 +165,7 @@ impl<'a> ArgumentReader<'_, 'a> {
                 return Err(ParseProblem::UnknownFlag { argument: self.position });
             }
             // With `=`, the value cannot be mistaken for a positional argument.
+            self.parsed.has_skipped_flag |= value.is_some();
             return if value.is_some() { Ok(()) } else { self.skip_unknown(dashed) };
         };
         match value {
@@ -197,6 +200,7 @@ impl<'a> ArgumentReader<'_, 'a> {
                     return Err(ParseProblem::UnknownFlag { argument: self.position });
                 }
                 if has_equals_sign {
+                    self.parsed.has_skipped_flag = true;
                     return Ok(());
                 }
                 self.skip_unknown(dashed)?;

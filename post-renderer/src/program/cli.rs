@@ -27,7 +27,9 @@ const USAGE: &str = "helm upgrade RELEASE CHART --post-renderer belay [--post-re
 const HELP: &str = "{usage-heading} {usage}\n\n{about-with-newline}\n{all-args}{after-help}";
 
 /// The end of `--help`.
-const WRITES: &str = "During an install or upgrade, belay also patches the workloads that Belay \
+const WRITES: &str = "belay adds the annotation belay.dev/checked to each workload that Belay \
+    follows, and the operator's first update waits for it. Under Helm 3, belay may repeat Helm's \
+    command as a dry run, to see the chart's hooks. During an install or upgrade, belay also patches the workloads that Belay \
     follows, using Helm's credentials. It records the running images in the annotation \
     belay.dev/helm-upgrade, so that the operator can put them back if the upgrade is rolled back. \
     It also edits managedFields to hand a field over to Helm, such as a setting that the chart now \
@@ -164,6 +166,15 @@ pub struct Cli {
         value_parser = BoolishValueParser::new()
     )]
     pub accept_repository: bool,
+
+    /// Let a new version start in this run without the migration that `belay.dev/before` names
+    #[arg(
+        long,
+        env = "BELAY_SKIP_MIGRATION",
+        help_heading = KEEP,
+        value_parser = BoolishValueParser::new()
+    )]
+    pub skip_migration: bool,
 
     /// Contact no cluster and change nothing
     #[arg(

@@ -49,8 +49,9 @@ pub struct Report {
     /// One decision per other field; see `--fields`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<FieldLine>,
-    /// The accepted images for which the migration in `belay.dev/before` does not run, because Helm
-    /// deploys them and not the operator.
+    /// The new versions for which the migration in `belay.dev/before` does not run, because Helm
+    /// deploys them and not the operator. belay refuses them, unless a hook migrates or
+    /// `--skip-migration` is given.
     #[serde(default)]
     pub skipped_migrations: Vec<SkippedMigration>,
     /// Warnings and other notes.

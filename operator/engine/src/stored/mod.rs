@@ -60,7 +60,6 @@ pub mod held;
 pub mod held_by;
 pub mod hold_log;
 pub mod journal;
-pub mod migration;
 pub mod pause_owner;
 pub mod rejected;
 pub mod run_causes;
@@ -68,7 +67,7 @@ pub mod saved_status;
 pub mod sightings;
 
 // The post-renderer reads these too, and it does not use the engine.
-pub use belay_workload::stored::{chosen, helm_upgrade, piped};
+pub use belay_workload::stored::{chosen, helm_upgrade, migration, piped};
 
 /// How an annotation is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

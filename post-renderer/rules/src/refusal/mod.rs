@@ -6,6 +6,7 @@
 
 mod downgrade;
 mod ignored_image;
+mod migration;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -14,7 +15,7 @@ use std::fmt;
 
 use belay_api::shell::quote;
 
-pub use self::downgrade::Downgrade;
+pub use self::{downgrade::Downgrade, migration::NewVersion};
 use crate::{Applier, Settings, tag_of};
 
 /// Why `belay` refuses a run, and the way through.

@@ -5,7 +5,7 @@ use belay_api::{annotations::AnnotationKey, shell::quote};
 use super::Refusal;
 use crate::{
     Settings,
-    chart::{Chart, ChartWorkload},
+    chart::{Chart, ChartWorkload, Runs},
     review::Hint,
 };
 
@@ -45,9 +45,11 @@ impl<'a> Chart<'a> {
         settings: &Settings,
     ) -> Option<Refusal> {
         let mut refusal = Refusal::from(self.skipped_hook_hint(workload)?);
-        if workload.followed().is_empty()
-            || self.members(workload).any(ChartWorkload::leaves_migrations_to_a_person)
-        {
+        if workload.followed().is_empty() || self.migrator(workload).is_some() {
+            return None;
+        }
+        let has_job = self.find_skipped(workload).iter().any(|job| job.runs == Runs::AsNewJob);
+        if settings.no_hooks && !has_job {
             return None;
         }
 
@@ -55,7 +57,7 @@ impl<'a> Chart<'a> {
             let command = self.command_to_require_approval(workload, settings);
             refusal.fix = format!("To stop that at once, run `{command}`. {}", refusal.fix);
         }
-        if settings.helm_hides_hooks {
+        if settings.has_earlier_hooks && !has_job {
             refusal.fix += ". Helm 3 shows belay only the hooks of the last revision, so an \
                             upgrade that removes the hook needs `--no-hooks`";
         }

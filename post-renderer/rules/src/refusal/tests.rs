@@ -216,6 +216,47 @@ fn a_hook_under_helm_3_does_not_run_an_older_version(
     }
 }
 
+/// The workload runs 4.2, and Helm gives it the tag.
+#[rstest]
+#[case::higher("@before=m", "4.5", Untried, "", true)]
+#[case::a_new_commit("@before=m", "9be01fa", Untried, "", true)]
+#[case::a_member_names_it(
+    "@group=g",
+    "4.5",
+    Untried,
+    "; Deployment mail FOLLOW @group=g @before=m app=:4.5",
+    true
+)]
+#[case::a_hook_of_another_image("@before=m", "4.5", Untried, "; hook wait run=tools:1.0", true)]
+#[case::a_hook_migrates("@before=m", "4.5", Untried, "; hook schema run=:4.5", false)]
+#[case::a_job_migrates("@before=m", "4.5", Untried, "; Job schema-4-5 run=:4.5", false)]
+#[case::it_has_run("@before=m", "4.5", Healthy, "", false)]
+#[case::lower("@before=m", "4.1", Untried, "", false)]
+#[case::a_move("@before=m", "mirror/4.2", Untried, "", false)]
+#[case::no_migration("@bake=1m", "4.5", Untried, "", false)]
+fn a_new_version_does_not_start_without_its_migration(
+    #[case] settings: &str,
+    #[case] tag: &str,
+    #[case] chart_tag: ChartTag,
+    #[case] others: &str,
+    #[case] is_refused: bool,
+) {
+    let kept = KeptImage { chart_tag, ..kept(&format!("4.0 {tag} 4.2")) };
+    let chart = format!("Deployment web FOLLOW {settings} app={}{others}", kept.chart);
+
+    let refusals = ask(&chart, |chart, settings| {
+        let version = kept.as_new_version(&chart.workloads[0]).unwrap();
+        chart.refuse_skipped_migrations(&[version, version], &settings)
+    });
+
+    assert_eq!(refusals.len(), usize::from(is_refused), "{refusals:?}");
+    for refusal in refusals {
+        let commands: Vec<_> =
+            refusal.fix.split('`').filter(|part| part.starts_with("kubectl")).collect();
+        assert_eq!(commands, [KEEP, &format!("kubectl release deploy web {tag} -n shop")]);
+    }
+}
+
 #[rstest]
 #[case::lower("4.0", "4.2#1", true)]
 #[case::a_commit("07c3d1e", "9be01fa", true)]

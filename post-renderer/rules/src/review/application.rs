@@ -302,7 +302,7 @@ fn possible_parts(chart: Chart<'_>) -> Vec<&ChartWorkload> {
     let mut workloads: Vec<_> = chart
         .workloads
         .iter()
-        .filter(|workload| workload.runs != Runs::Once)
+        .filter(|workload| matches!(workload.runs, Runs::Always | Runs::AtUpgrades))
         .filter(|workload| !(is_cron_job(workload) && migrations.contains(&*workload.name)))
         .collect();
     sort_workloads(&mut workloads);
@@ -424,7 +424,7 @@ impl<'a, 'f> Product<'a, 'f> {
 }
 
 /// Whether two images are in one registry folder and have the same tag.
-pub(super) fn are_siblings(left: &ImageRef, right: &str) -> bool {
+pub(crate) fn are_siblings(left: &ImageRef, right: &str) -> bool {
     // This runs for every image of the chart and every application. Most images have another tag,
     // and a search of the text rules them out much faster than parsing does.
     if left.tag().is_some_and(|tag| !right.contains(tag)) {

@@ -64,7 +64,13 @@ impl Chart<'_> {
         unapproved: &[String],
         settings: &Settings,
     ) -> String {
-        if !self.update_skips_a_hook(image) {
+        let workload = self.workloads.iter().find(|workload| workload.has_kept_image(image));
+        if let Some(version) = workload.and_then(|workload| image.as_new_version(workload))
+            && let Some(steps) = self.how_to_migrate_first(&version, settings)
+        {
+            return steps;
+        }
+        if workload.is_none_or(|workload| self.find_skipped(workload).is_empty()) {
             return image.how_to_run_chart_image(unapproved, settings);
         }
 
@@ -75,11 +81,6 @@ impl Chart<'_> {
             return advice;
         }
         format!("{advice}. Do not approve that version instead, which skips the chart's hooks")
-    }
-
-    fn update_skips_a_hook(self, image: &KeptImage) -> bool {
-        let workload = self.workloads.iter().find(|workload| workload.has_kept_image(image));
-        workload.is_some_and(|workload| self.skipped_hook_hint(workload).is_some())
     }
 }
 

@@ -63,7 +63,7 @@ pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> Reading {
 
     // Its last pass knows the command's flags too.
     builder.first_pass = mem::take(&mut builder.invocation.given_flags);
-    let ParsedArguments { positional, problem, unknown_flag } =
+    let ParsedArguments { positional, problem, unknown_flag, .. } =
         pflag::parse(args, command_index, scope, learned, &mut |flag, value| {
             builder.set(flag, value)
         });
@@ -83,7 +83,7 @@ pub(super) fn parse_with(args: &[String], learned: &LearnedFlags) -> Reading {
 
 /// Returns the index of the command. Like cobra, it takes the first argument that is neither a flag
 /// nor, judging by the global flags alone, a flag's value.
-fn find_command(args: &[String], learned: &LearnedFlags) -> Option<usize> {
+pub(super) fn find_command(args: &[String], learned: &LearnedFlags) -> Option<usize> {
     let mut index = 0;
     while let Some(word) = args.get(index) {
         if word == "--" {

@@ -82,6 +82,19 @@ fn parent_id_in_process_table() -> Option<u32> {
     platform::read_process(std::process::id()).ok()?.parent
 }
 
+/// How a process was started. The arguments may contain secrets.
+pub(super) struct ProcessCommand {
+    /// The arguments after the program's name.
+    pub(super) arguments: Vec<String>,
+    pub(super) folder: PathBuf,
+}
+
+pub(super) fn command_of(id: u32) -> Option<ProcessCommand> {
+    let Process { arguments, folder, .. } = platform::read_process(id).ok()?;
+    let arguments = arguments.into_iter().skip(1).map(|argument| argument.into_string().ok());
+    Some(ProcessCommand { arguments: arguments.collect::<Option<_>>()?, folder: folder? })
+}
+
 /// Whether OpenTofu or Terraform runs above this process, and only makes a plan. Its Helm provider
 /// calls a post-renderer for a plan too, and only the command line of OpenTofu itself shows that.
 pub fn is_planning() -> bool {

@@ -1,7 +1,7 @@
 //! Step 4: looks for harm in what Helm is about to apply. Some checks send dry runs.
 
-mod chart;
 mod downgrade;
+mod migration;
 mod newline;
 mod record_size;
 mod refusal;
@@ -20,7 +20,7 @@ use crate::{
     program::{
         decide::Decisions,
         process::error::RunError,
-        read::{Reader, RelatedObjects, Run},
+        read::{Reader, RelatedObjects, Run, chart},
     },
     report::Report,
 };
@@ -35,8 +35,7 @@ pub(super) fn check_output(
     output: &[u8],
     report: &mut Report,
 ) -> Result<Vec<AvoidedFailure>, RunError> {
-    let workloads = chart::workloads_to_review(run, decisions);
-    let chart = workloads.as_deref().map(|workloads| chart::view(run, workloads));
+    let chart = decisions.chart.as_deref().map(|workloads| chart::view(run, workloads));
     refusal::check(run, reader, related, decisions, chart, report)?;
 
     let avoided =

@@ -1,20 +1,13 @@
 //! Refuses a run that would start the wrong version, skip its migration or lose a setting.
 
-use belay_render_rules::{
-    chart::{Chart, ChartWorkload},
-    kept::KeptImage,
-    refusal::Refusal,
-};
+use belay_render_rules::{chart::Chart, kept::KeptImage, refusal::Refusal};
 
-use super::{
-    chart::{record_of_hidden_hooks, unapproved},
-    downgrade, newline, replacement,
-};
+use super::{downgrade, migration, newline, replacement};
 use crate::{
     program::{
         decide::Decisions,
         process::error::RunError,
-        read::{Reader, RelatedObjects, Run},
+        read::{Reader, RelatedObjects, Run, chart::unapproved},
     },
     report::Report,
 };
@@ -32,7 +25,7 @@ pub(super) fn check(
     refusals.extend(downgrade::find_renamed(run, reader, decisions, report));
     if let Some(chart) = chart {
         refusals.extend(check_images(run, related, decisions, chart));
-        refusals.extend(check_hooks(run, decisions, chart));
+        refusals.extend(migration::find_refusals(run, related, decisions, chart, report));
         refusals.extend(chart.refuse_settings());
     }
     refusals.extend(replacement::find_refusals(run));
@@ -56,20 +49,4 @@ fn check_images(
     let can_tell = |image: &&KeptImage| !run.is_pipe || image.earlier.is_some();
     let kept: Vec<_> = decisions.kept.iter().filter(can_tell).cloned().collect();
     chart.refuse_ignored_images(&kept, |image| unapproved(related, image), &run.settings)
-}
-
-fn check_hooks(run: &Run<'_>, decisions: &Decisions<'_>, chart: Chart<'_>) -> Vec<Refusal> {
-    if run.is_pipe || run.context.parent.helm().is_some_and(|helm| helm.no_hooks) {
-        return Vec::new();
-    }
-
-    let exists = |wanted: &ChartWorkload| {
-        run.non_hook_workloads()
-            .any(|workload| workload.live().is_some() && workload.to_string() == wanted.to_string())
-    };
-    let mut refusals = chart.refuse_skipped_hooks(exists, &run.settings);
-    if record_of_hidden_hooks(run).is_some_and(|record| !record.uses_belay_image()) {
-        refusals.extend(chart.refuse_hidden_hooks(&decisions.kept, &run.settings));
-    }
-    refusals
 }

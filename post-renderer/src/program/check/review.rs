@@ -1,17 +1,19 @@
 //! Has the rules review the chart as a whole: which settings will not work, and which parts of an
 //! application get another version than the rest.
 
-use belay_render_rules::{chart::Chart, kept, review::skew};
+use belay_render_rules::{chart::Chart, review::skew};
 
-use super::chart::{
-    deployed_workloads, mentions_belay, parse_hooks, record_of_hidden_hooks, unapproved,
-};
 use crate::{
     program::{
         decide::Decisions,
-        read::{RelatedObjects, Run},
+        read::{
+            RelatedObjects, Run,
+            chart::{
+                deployed_workloads, mentions_belay, parse_hooks, record_of_hidden_hooks, unapproved,
+            },
+        },
     },
-    report::{Report, SkippedMigration},
+    report::Report,
 };
 
 /// Adds the advice about the whole chart to the report.
@@ -24,7 +26,7 @@ pub(super) fn review_chart(
 ) {
     let kept = &decisions.kept;
     let mut advice = Vec::new();
-    if let Some(record) = record_of_hidden_hooks(run) {
+    if let Some(record) = record_of_hidden_hooks(run, related) {
         // A hook that gets its image from the library chart `belay-image` needs no warning, because
         // that chart looks up the live image itself.
         let manifests = record.upgrade_hooks.iter();
@@ -48,45 +50,5 @@ pub(super) fn review_chart(
 
     for advice in advice {
         report.advise(advice);
-    }
-    report_acceptances(run, decisions, chart, report);
-}
-
-/// Reports each image that the user has accepted, and the migration that it skips.
-fn report_acceptances(
-    run: &Run<'_>,
-    decisions: &Decisions<'_>,
-    chart: Chart<'_>,
-    report: &mut Report,
-) {
-    for pod in &decisions.pods {
-        for (container, _) in pod.containers().filter(|(_, verdict)| verdict.is_accepted) {
-            let question = pod.workload.question(container);
-            let order = &pod.order;
-            let running = question
-                .live_image()
-                .or_else(|| pod.workload.image_before_rename(container, order));
-            let Some(running) = running else { continue };
-
-            let workload = chart
-                .workloads
-                .iter()
-                .find(|workload| workload.kind == question.kind && workload.name == question.name);
-            let image = question.chart_image.unwrap_or_default().trim();
-            let migration = workload
-                .and_then(|workload| chart.migration(workload))
-                .filter(|_| kept::needs_migration(order, image, running));
-
-            report.skipped_migrations.extend(migration.map(|cron_job| SkippedMigration {
-                kind: question.kind.to_owned(),
-                namespace: question.namespace.to_owned(),
-                name: question.name.to_owned(),
-                image: image.to_owned(),
-                cron_job: cron_job.to_owned(),
-            }));
-            let message =
-                kept::describe_acceptance(&question, running, migration, order, &run.settings);
-            report.hint([message]);
-        }
     }
 }

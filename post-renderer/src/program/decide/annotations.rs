@@ -1,14 +1,17 @@
 //! Decides which of Belay's annotations go into a workload's manifest, besides the chart's.
 //!
-//! There are two kinds. A setting that a person has changed with `kubectl` may keep its live value.
-//! And the upgrade mark tells the operator which images Helm may write by accident.
+//! A setting that a person has changed with `kubectl` may keep its live value. The upgrade mark tells
+//! the operator which images Helm may write by accident. And `checked` and `piped` record what this
+//! run has seen.
 
-use belay_api::annotations::AnnotationKey;
+use std::collections::BTreeMap;
+
+use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_render_rules::{ApplyMode, by_hand::Effect, chart_value::ChartValue, mark};
 use belay_workload::stored::helm_upgrade::UpgradeMark;
 use serde_json::{Map, Value};
 
-use super::{ChartValueComment, Decisions, WorkloadAnnotations};
+use super::{ChartValueComment, Decisions, WorkloadAnnotations, piped};
 use crate::{
     program::read::{Run, Workload},
     report::Report,
@@ -16,6 +19,12 @@ use crate::{
 
 pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report: &mut Report) {
     let prefix = &run.context.cli.annotation_prefix;
+    let checked: BTreeMap<_, _> =
+        decisions.checked.iter().map(|(workload, value)| (&workload.key, *value)).collect();
+    let piped = piped::decide(run, decisions);
+    let piped: BTreeMap<_, _> =
+        piped.iter().map(|(workload, value)| (&workload.key, value)).collect();
+
     for workload in run.non_hook_workloads() {
         let scanned = workload.scanned;
         let mut annotations = Map::new();
@@ -49,8 +58,18 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
         if let Some(mark) = mark_for_manifest(run, workload, decisions) {
             annotations.insert(prefix.key(AnnotationKey::HelmUpgrade), mark);
         }
-        if !annotations.is_empty() {
-            decisions.annotations.push(WorkloadAnnotations { scanned, annotations });
+
+        let mut optional = Map::new();
+        if let Some(checked) = checked.get(&workload.key) {
+            optional.insert(prefix.key(AnnotationKey::Checked), checked.as_str().into());
+        }
+        if let Some(piped) = piped.get(&workload.key) {
+            optional.insert(prefix.key(AnnotationKey::Piped), piped.to_annotation().into());
+        }
+
+        if !annotations.is_empty() || !optional.is_empty() {
+            let required = annotations;
+            decisions.annotations.push(WorkloadAnnotations { workload, required, optional });
         }
     }
 }

@@ -78,7 +78,7 @@ pub(super) fn is_from_failed_upgrade(
 }
 
 /// Whether the chart's image has been healthy on this workload, which now runs `live`.
-pub(super) fn classify_tag(
+pub(crate) fn classify_tag(
     related: &RelatedObjects<'_>,
     workload: &Workload<'_>,
     container: &Container,

@@ -7,20 +7,24 @@
 mod accept;
 mod annotations;
 mod change;
+mod checked;
 mod fields;
 mod images;
 mod loans;
+mod piped;
 mod preview;
 mod reporting;
 mod writes;
 
+use belay_api::annotations::Checked;
 use belay_render_rules::{
-    FieldDecision, FieldVerdict, ImageDecision, chart_value::ChartValue, kept::KeptImage,
+    FieldDecision, FieldVerdict, ImageDecision, chart::ChartWorkload, chart_value::ChartValue,
+    kept::KeptImage,
 };
 use serde_json::{Map, Value};
 
 pub(super) use self::{
-    change::change_in_chart,
+    change::{change_in_chart, classify_tag},
     fields::{DecidedField, FieldLocation},
     images::PodVerdicts,
     loans::rolls_back_server_side,
@@ -31,16 +35,19 @@ use crate::{
     program::{
         cli::Fields,
         process::error::RunError,
-        read::{RelatedObjects, Run},
+        read::{RelatedObjects, Run, Workload, chart},
     },
     report::Report,
-    scan::ScannedWorkload,
 };
 
 /// The annotations to set in the manifest of one workload.
 pub(crate) struct WorkloadAnnotations<'a> {
-    pub(crate) scanned: &'a ScannedWorkload,
-    pub(crate) annotations: Map<String, Value>,
+    pub(crate) workload: &'a Workload<'a>,
+    /// The run fails if these cannot be set.
+    pub(crate) required: Map<String, Value>,
+    /// These only record what this run has seen. `belay` keeps the running image without them, so
+    /// YAML that cannot take them fails no run.
+    pub(crate) optional: Map<String, Value>,
 }
 
 /// A comment to add to a document, which records the chart's value of a kept field.
@@ -59,6 +66,10 @@ pub(crate) struct Decisions<'a> {
     pub(crate) fields: Vec<DecidedField>,
     /// The live images that `pods` keep in place of the chart's.
     pub(crate) kept: Vec<KeptImage>,
+    /// The chart's workloads, hooks and Jobs, unless it has nothing to do with Belay.
+    pub(crate) chart: Option<Vec<ChartWorkload>>,
+    /// The value of the annotation `checked` for each workload that gets it.
+    checked: Vec<(&'a Workload<'a>, Checked)>,
     pub(crate) annotations: Vec<WorkloadAnnotations<'a>>,
     pub(crate) comments: Vec<ChartValueComment>,
     /// What `belay` itself writes to the cluster.
@@ -125,6 +136,10 @@ impl<'a> Decisions<'a> {
             return Err(RunError::Verdicts(failures));
         }
 
+        self.chart = chart::collect_workloads(run, related, !self.kept.is_empty());
+        if let Some(workloads) = &self.chart {
+            self.checked = checked::decide(run, related, chart::view(run, workloads), report);
+        }
         self.writes = writes::decide(run, &self.pods, report);
         annotations::decide(run, self, report);
         Ok(())

@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 
 use super::apply_and_verify;
 use crate::{
-    program::process::error::RunError,
+    program::{decide::WorkloadAnnotations, process::error::RunError},
     report::Report,
     scan::{Manifest, ScannedWorkload},
-    splice::{Action, Edit},
+    splice::{Action, Edit, Spliced},
 };
 
 /// Copies Belay's settings from each pod template to its workload, because many charts let users
@@ -42,12 +42,55 @@ pub(crate) fn copy_from_pods<'i>(
     Ok(apply_and_verify(manifest, &all_edits, advice)?.bytes)
 }
 
+/// Makes the `edits`, and sets these annotations in the same pass.
+pub(super) fn apply_with<'i>(
+    manifest: &Manifest<'i>,
+    mut edits: Vec<Edit>,
+    annotations: &[WorkloadAnnotations<'_>],
+    advice: &'static str,
+    report: &mut Report,
+) -> Result<Spliced<'i>, RunError> {
+    let edits_of =
+        |WorkloadAnnotations { workload, required, optional }: &WorkloadAnnotations<'_>| {
+            let all = required.iter().chain(optional);
+            let all = all.map(|(key, value)| (key.clone(), value.clone()));
+            build_edits(manifest, workload.scanned, all.collect())
+        };
+
+    let other_count = edits.len();
+    edits.extend(annotations.iter().flat_map(edits_of));
+    if let Ok(spliced) = apply_and_verify(manifest, &edits, advice) {
+        return Ok(spliced);
+    }
+
+    edits.truncate(other_count);
+    for of_workload in annotations {
+        let WorkloadAnnotations { workload, required, optional } = of_workload;
+        let own_edits = edits_of(of_workload);
+        if optional.is_empty() || apply_and_verify(manifest, &own_edits, advice).is_ok() {
+            edits.extend(own_edits);
+            continue;
+        }
+
+        let keys = optional.keys().map(String::as_str).collect::<Vec<_>>().join(" and ");
+        report.hint([format!(
+            "{workload}: belay cannot add {keys} to its annotations, so neither the operator nor the \
+             next run will know what this run has seen. Write its metadata without YAML anchors and \
+             aliases"
+        )]);
+        if !required.is_empty() {
+            edits.extend(build_edits(manifest, workload.scanned, required.clone()));
+        }
+    }
+    apply_and_verify(manifest, &edits, advice)
+}
+
 fn short_name(scanned: &ScannedWorkload) -> String {
     format!("{} {}", scanned.kind, scanned.name.as_deref().unwrap_or("(no name)"))
 }
 
 /// Returns the edits that set these annotations on a workload.
-pub(super) fn build_edits(
+fn build_edits(
     manifest: &Manifest<'_>,
     scanned: &ScannedWorkload,
     annotations: Map<String, Value>,

@@ -4,7 +4,6 @@
 //! the manifest, and to *strip* it is to remove it from the manifest.
 
 pub(super) mod annotations;
-mod pipe_mark;
 mod signature;
 
 use std::borrow::Cow;
@@ -15,7 +14,7 @@ use crate::{
     helm::Command,
     program::{
         Context,
-        decide::{DecidedField, Decisions, WorkloadAnnotations},
+        decide::{DecidedField, Decisions},
         process::error::RunError,
         read::Run,
     },
@@ -35,13 +34,10 @@ pub(super) fn apply<'i>(
     let ImageEdits { mut edits, sentences } = image_edits(decisions);
     let fields: Vec<_> = decisions.fields.iter().filter(|field| field.is_edit()).collect();
     edits.extend(fields.iter().map(|field| field_edit(manifest, field)));
-    for WorkloadAnnotations { scanned, annotations } in &decisions.annotations {
-        edits.extend(annotations::build_edits(manifest, scanned, annotations.clone()));
-    }
 
     let advice =
         if decisions.fields.is_empty() { "" } else { "; --fields chooses which fields are edited" };
-    let spliced = apply_and_verify(manifest, &edits, advice)?;
+    let spliced = annotations::apply_with(manifest, edits, &decisions.annotations, advice, report)?;
 
     // The outcomes are in the order of the edits: first the images, then the other fields.
     let mut outcomes = spliced.outcomes.iter().copied();
@@ -60,9 +56,6 @@ pub(super) fn apply<'i>(
     }
 
     let mut output = record_chart_values(spliced.bytes, decisions, advice)?;
-    if let Some(marked) = pipe_mark::add(run, decisions, &output, report) {
-        output = marked.into();
-    }
     if run.context.signs()
         && let Some(signed) = signature::sign(&output)
     {

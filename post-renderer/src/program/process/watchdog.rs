@@ -15,7 +15,7 @@ use std::{
 use signal_hook::{consts::signal, low_level};
 
 use crate::{
-    helm::parent,
+    helm::{ask, parent},
     program::process::{exit::Exit, reporter::Reporter},
     report::Report,
 };
@@ -116,6 +116,8 @@ fn waiting_for(progress: Report) -> String {
 
 #[expect(clippy::exit, reason = "the other thread may be blocked in a read or a write for ever")]
 fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
+    ask::stop();
+
     let progress = reporter.progress();
     // A run that has got as far as `succeeded` was writing its output.
     let written =

@@ -4,6 +4,8 @@
 //! and [`RelatedObjects`] adds the objects that only some workloads need, such as autoscalers.
 
 mod apply;
+pub(super) mod chart;
+mod hidden_hooks;
 mod hooks;
 mod observed;
 mod reader;
@@ -14,6 +16,7 @@ mod workload;
 use self::observed::RecordsError;
 pub(super) use self::{
     apply::is_from_helm_4,
+    hidden_hooks::HookSource,
     hooks::NamedRisk,
     observed::{DetectedApply, Observed, is_always_read},
     reader::{Connection, Reader, observe},

@@ -19,7 +19,12 @@ use kube::Resource as _;
 use memchr::memmem::{self, Finder};
 use serde_json::Value;
 
-use super::{Connection, Reader, Run, Workload, observed::ObjectPair, reader::ObjectRead};
+use super::{
+    Connection, Reader, Run, Workload,
+    hidden_hooks::{self, DryRun},
+    observed::ObjectPair,
+    reader::ObjectRead,
+};
 use crate::{
     cluster::{ObjectRef, concurrently},
     program::{cli::Fields, process::error::RunError},
@@ -71,6 +76,8 @@ type AutoscalerLists<'a> = BTreeMap<ListKey<'a>, Result<Vec<Value>, FetchError>>
 #[derive(Default)]
 pub(crate) struct RelatedObjects<'a> {
     pub(crate) jobs: Vec<RenderedJob>,
+    /// The chart as Helm 3 has rendered it once more, with its hooks.
+    pub(crate) dry_run: DryRun,
     pub(crate) scaled: Vec<ScaledWorkload<'a>>,
     pub(crate) shared: Vec<SharedObject<'a>>,
     /// The Releases of the targets that need them.
@@ -94,6 +101,7 @@ impl<'a> RelatedObjects<'a> {
             return Ok(related);
         }
 
+        related.dry_run = hidden_hooks::ask_helm(run);
         if cli.keeps(Fields::Image) {
             related.read_releases(run, reader, report);
             related.read_unapproved(run, reader);
@@ -405,7 +413,7 @@ pub(crate) fn may_be_a_job(body: &[u8]) -> bool {
     mentions_a_job(body) && memmem::find(body, HOOK_ANNOTATION.as_bytes()).is_none()
 }
 
-fn mentions_a_job(body: &[u8]) -> bool {
+pub(super) fn mentions_a_job(body: &[u8]) -> bool {
     let has = |word: &str| memmem::find(body, word.as_bytes()).is_some();
     has("batch/v1")
         && memmem::find_iter(body, "Job").any(|start| !body[..start].ends_with(b"Cron"))

@@ -131,6 +131,8 @@ impl<'a> Run<'a> {
             helm_hides_hooks: !is_helm_4
                 && context.is_deploying()
                 && !helm.is_some_and(|helm| helm.no_hooks),
+            has_earlier_hooks: false,
+            no_hooks: helm.is_some_and(|helm| helm.no_hooks),
             take_ownership: helm.is_some_and(|helm| helm.take_ownership),
             offline: cli.offline,
             cluster_flags: observed.cluster_flags.clone(),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use belay_api::{
     NamedValue as _, Release, TargetName,
-    annotations::{AnnotationKey, Mode},
+    annotations::{AnnotationKey, Checked, Mode},
     names::ANNOTATIONS_FIELD_MANAGER,
 };
 use belay_ownership::{FieldPath, Operation};
@@ -98,7 +98,7 @@ impl<'a> Workload<'a> {
             workload.piped = annotation.and_then(Piped::parse);
         }
         workload.followed_now = workload.live().map(LiveWorkload::followed).unwrap_or_default();
-        if !scanned.is_hook && workload.upcoming_annotation(AnnotationKey::Repo).is_some() {
+        if workload.is_annotated() {
             workload.followed_next = workload.choose_containers();
         }
         workload
@@ -145,6 +145,16 @@ impl<'a> Workload<'a> {
 
     pub(crate) fn live_image(&self, container: &Container) -> Option<&'a str> {
         self.live()?.image(&container.full_name())
+    }
+
+    /// Whether it has the annotation `repo` after this upgrade, in any mode.
+    pub(crate) fn is_annotated(&self) -> bool {
+        !self.scanned.is_hook && self.upcoming_annotation(AnnotationKey::Repo).is_some()
+    }
+
+    /// The live value of the annotation `checked`.
+    pub(crate) fn live_checked(&self) -> Option<Checked> {
+        self.live()?.annotation(AnnotationKey::Checked).map(Checked::from_annotation)
     }
 
     /// Whether the operator has applied an image to it. It then sets the annotation `release`.

@@ -43,3 +43,25 @@ async fn each_refusal_has_a_way_through(
 ) -> Result<()> {
     play(Bed::installed().await?, "ways", major).await
 }
+
+#[rstest]
+#[case::helm_3("checked", Major::Three)]
+#[case::helm_4("checked", Major::Four)]
+#[case::k3s("k3s", Major::Three)]
+#[case::k3s_with_helm_4("k3s", Major::Four)]
+#[tokio::test]
+async fn the_first_update_waits_for_belay(#[case] name: &str, #[case] major: Major) -> Result<()> {
+    play(Bed::installed().await?, name, major).await
+}
+
+#[tokio::test]
+async fn no_way_into_a_version_skips_its_migration() -> Result<()> {
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::installed_in(private.cluster, &["migrations.enabled=true"]).await?;
+
+    tokio::try_join!(
+        play(&bed, "migrations", Major::Three),
+        play(&bed, "migrations", Major::Four)
+    )?;
+    Ok(())
+}

@@ -28,10 +28,13 @@ impl Migrator {
         if value(AnnotationKey::Hooks) == Some(Hooks::Skip.as_str()) {
             return Some(Self::Nobody);
         }
+        Self::waits_for_person(value).then_some(Self::Helm)
+    }
 
+    /// Whether only a person or a CI job can start a minor version.
+    pub fn waits_for_person<'a>(value: impl Fn(AnnotationKey) -> Option<&'a str>) -> bool {
         let approval = value(AnnotationKey::Approval).and_then(|text| text.parse().ok());
-        let waits_for_person = matches!(approval, Some(Approval::Minor | Approval::All))
-            || value(AnnotationKey::Mode) == Some(Mode::MANUAL);
-        waits_for_person.then_some(Self::Helm)
+        matches!(approval, Some(Approval::Minor | Approval::All))
+            || value(AnnotationKey::Mode) == Some(Mode::MANUAL)
     }
 }

@@ -3,4 +3,5 @@
 
 pub mod chosen;
 pub mod helm_upgrade;
+pub mod migration;
 pub mod piped;

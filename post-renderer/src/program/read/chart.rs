@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::{AnnotationKey, Checked},
+};
 use belay_connect::file;
 use belay_render_rules::{
     chart::{Chart, ChartWorkload, Runs, images_in, is_read_by_operator},
@@ -11,34 +14,34 @@ use belay_render_rules::{
 };
 use belay_workload::LiveContainer;
 use memchr::memmem::Finder;
+use serde_json::Value;
 
-use crate::{
-    cluster::ObjectRef,
-    program::{
-        decide::Decisions,
-        read::{self, RelatedObjects, Run, TargetKey},
-    },
-    scan::HOOK_ANNOTATION,
-};
+use super::{HookSource, RelatedObjects, Run, TargetKey, Workload, related::mentions_a_job};
+use crate::{cluster::ObjectRef, scan::HOOK_ANNOTATION};
 
 /// Returns `None` for a chart that has nothing to do with Belay, which is not worth parsing.
-pub(super) fn workloads_to_review(
+pub(crate) fn collect_workloads(
     run: &Run<'_>,
-    decisions: &Decisions<'_>,
+    related: &RelatedObjects<'_>,
+    keeps_an_image: bool,
 ) -> Option<Vec<ChartWorkload>> {
     let is_of_interest =
-        mentions_belay(run) || run.settings.is_any_followed || !decisions.kept.is_empty();
+        keeps_an_image || mentions_belay(run) || run.workloads.iter().any(Workload::is_annotated);
     if run.context.cli.offline || !is_of_interest {
         return None;
     }
 
-    let mut workloads = rendered_workloads(run);
-    let hidden = record_of_hidden_hooks(run).into_iter().flat_map(|record| &record.upgrade_hooks);
-    workloads.extend(hidden.flat_map(|manifest| parse_hooks(run, manifest)));
+    let mut workloads = rendered_workloads(run, related);
+    // A preview may be of the very upgrade that removes a hook, so the last revision's do not count.
+    if !run.context.is_preview() {
+        let record = HookSource::find(run, &related.dry_run).record();
+        let hidden = record.into_iter().flat_map(|record| &record.upgrade_hooks);
+        workloads.extend(hidden.flat_map(|manifest| parse_hooks(run, manifest)));
+    }
     Some(workloads)
 }
 
-pub(super) fn view<'a>(run: &Run<'a>, workloads: &'a [ChartWorkload]) -> Chart<'a> {
+pub(crate) fn view<'a>(run: &Run<'a>, workloads: &'a [ChartWorkload]) -> Chart<'a> {
     Chart {
         workloads,
         prefix: &run.context.cli.annotation_prefix,
@@ -48,27 +51,30 @@ pub(super) fn view<'a>(run: &Run<'a>, workloads: &'a [ChartWorkload]) -> Chart<'
 }
 
 /// The versions of an image's target that wait for an approval, if they were read.
-pub(super) fn unapproved<'r>(related: &'r RelatedObjects<'_>, image: &KeptImage) -> &'r [String] {
+pub(crate) fn unapproved<'r>(related: &'r RelatedObjects<'_>, image: &KeptImage) -> &'r [String] {
     let name = image.target.clone().unwrap_or_default();
     let target = TargetKey { namespace: image.namespace.clone(), name };
     related.unapproved.get(&target).map_or(&[], Vec::as_slice)
 }
 
-pub(super) fn mentions_belay(run: &Run<'_>) -> bool {
+pub(crate) fn mentions_belay(run: &Run<'_>) -> bool {
     let prefix = &run.context.cli.annotation_prefix;
     Finder::new(&format!("{prefix}/")).find(run.manifest.input).is_some()
 }
 
-/// Helm 3 shows a post-renderer no hooks, but those of the deployed revision are in its record.
-pub(super) fn record_of_hidden_hooks<'a>(run: &Run<'a>) -> Option<&'a Record> {
+/// The record with the hooks that Helm 3 will run with the chart's images.
+pub(crate) fn record_of_hidden_hooks<'a>(
+    run: &Run<'a>,
+    related: &'a RelatedObjects<'_>,
+) -> Option<&'a Record> {
     if !run.settings.helm_hides_hooks || !run.settings.is_any_followed {
         return None;
     }
-    run.observed.deployed_record()
+    HookSource::find(run, &related.dry_run).record()
 }
 
 /// The objects of this run that have a pod template.
-fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
+fn rendered_workloads(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<ChartWorkload> {
     let Run { context, manifest, observed, .. } = run;
     let prefix = &context.cli.annotation_prefix;
     let mut workloads: Vec<_> =
@@ -82,15 +88,20 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     let parsed = manifest.parse_objects(|body| {
         containers.find(body).is_some()
             && definition.find(body).is_none()
-            && (words.iter().any(|word| word.find(body).is_some()) || may_have_image_argument(body))
+            && (words.iter().any(|word| word.find(body).is_some())
+                || mentions_a_job(body)
+                || may_have_image_argument(body))
     });
 
-    let others = parsed.objects.iter().filter_map(|object| {
-        ChartWorkload::from_object(&object.value, &observed.namespace, prefix)
-    });
     // Hooks and other kinds are not in the list yet. Any other workload is, and lacks only the
     // images in its arguments.
-    for other in others {
+    for object in &parsed.objects {
+        let other = ChartWorkload::from_object(&object.value, &observed.namespace, prefix);
+        let Some(mut other) = other else { continue };
+        if matches!(other.runs, Runs::AsJob | Runs::AsNewJob) {
+            other.runs = when_job_runs(run, related, &workloads, &other, &object.value);
+        }
+
         if other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout") {
             workloads.push(other);
         } else if let Some(scanned) =
@@ -102,7 +113,56 @@ fn rendered_workloads(run: &Run<'_>) -> Vec<ChartWorkload> {
     workloads
 }
 
-fn from_scanned(workload: &read::Workload<'_>, prefix: &AnnotationPrefix) -> ChartWorkload {
+/// Tells from the cluster whether upgrades create a Job anew. `workloads` begins with the run's own,
+/// in their order.
+fn when_job_runs(
+    run: &Run<'_>,
+    related: &RelatedObjects<'_>,
+    workloads: &[ChartWorkload],
+    job: &ChartWorkload,
+    object: &Value,
+) -> Runs {
+    // kubectl has no upgrades. Whoever adds a Job to a file means that one run.
+    if run.is_pipe {
+        return Runs::Once;
+    }
+
+    let beside: Vec<_> = run
+        .non_hook_workloads()
+        .zip(workloads)
+        .filter(|(workload, _)| workload.live().is_some())
+        .filter(|(_, in_chart)| in_chart.is_annotated() && in_chart.shares_image_with(job))
+        .map(|(workload, _)| workload)
+        .collect();
+    if beside.is_empty() {
+        return Runs::AsJob;
+    }
+    if job.runs == Runs::AsNewJob {
+        return Runs::AsNewJob;
+    }
+
+    // A name may have a hash of the image, and then stays while the tag does.
+    let had_hook = beside.iter().any(|workload| workload.live_checked() == Some(Checked::Hook));
+    match does_job_exist(run, related, object) {
+        Some(false) => Runs::AsNewJob,
+        Some(true) if !had_hook => Runs::Once,
+        _ => Runs::AsJob,
+    }
+}
+
+/// Returns `None` if neither the Job nor Helm's records could be read.
+fn does_job_exist(run: &Run<'_>, related: &RelatedObjects<'_>, object: &Value) -> Option<bool> {
+    let wanted = ObjectRef::from_object(object, &run.observed.namespace);
+    let read = related.jobs.iter().find(|job| run.observed.object_ref(&job.rendered) == wanted);
+    if let Some(Ok(live)) = read.map(|job| &job.live) {
+        return Some(live.is_some());
+    }
+
+    run.revisions.history.as_ref().ok()?;
+    Some(!run.revisions.find_all(object).is_empty())
+}
+
+fn from_scanned(workload: &Workload<'_>, prefix: &AnnotationPrefix) -> ChartWorkload {
     let scanned = workload.scanned;
     let mut settings = scanned.annotations.clone();
     settings.retain(|name, _| is_read_by_operator(prefix, name));
@@ -134,7 +194,7 @@ fn may_have_image_argument(document: &[u8]) -> bool {
 }
 
 /// The live settings that outlast the upgrade, whatever the chart says.
-fn set_by_hand(workload: &read::Workload<'_>) -> BTreeMap<String, String> {
+fn set_by_hand(workload: &Workload<'_>) -> BTreeMap<String, String> {
     let kept = AnnotationKey::of_workloads().filter_map(|key| {
         let value = workload.upcoming_annotation(key)?;
         let in_chart = workload.scanned.annotations.get(key.as_str());
@@ -143,7 +203,7 @@ fn set_by_hand(workload: &read::Workload<'_>) -> BTreeMap<String, String> {
     kept.collect()
 }
 
-pub(super) fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
+pub(crate) fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
     let objects = file::parse_objects(manifest.as_bytes()).unwrap_or_default();
     let namespace = &run.observed.namespace;
     let prefix = &run.context.cli.annotation_prefix;
@@ -154,7 +214,7 @@ pub(super) fn parse_hooks(run: &Run<'_>, manifest: &str) -> Vec<ChartWorkload> {
 }
 
 /// The chart of the deployed revision, as far as `belay` saw it then.
-pub(super) fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkload> {
+pub(crate) fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<ChartWorkload> {
     let Run { context, observed, revisions, settings, .. } = run;
     let Some(record) = observed.deployed_record() else { return Vec::new() };
     if !record.is_deployed() {
@@ -179,6 +239,10 @@ pub(super) fn deployed_workloads(run: &Run<'_>, next: &[ChartWorkload]) -> Vec<C
         else {
             continue;
         };
+        // That revision has said what there was to say about its Jobs.
+        if workload.runs == Runs::AsJob {
+            workload.runs = Runs::AsNewJob;
+        }
         if let Some(rendered) = rendered.get(&key) {
             workload.settings.append(&mut set_by_hand(rendered));
         }

@@ -40,7 +40,7 @@ pub enum MigrationOutcome {
 
 impl MigrationOutcome {
     /// Whether the migration has started and not failed, so that its update has begun.
-    pub(crate) fn is_under_way(&self) -> bool {
+    pub fn is_under_way(&self) -> bool {
         matches!(self, Self::Running | Self::Succeeded)
     }
 }

@@ -1,0 +1,163 @@
+//! Refuses an upgrade that would start a version without the migration that `before` names.
+//!
+//! Only the operator runs that migration. So a version that needs both the migration and a new value
+//! takes two steps: Helm brings the value, and then the operator brings the version.
+
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, shell::quote};
+use belay_workload::{
+    annotations::Source, image::identifies, order::Order, stored::migration::has_succeeded,
+};
+
+use super::{Refusal, how_to_name_running};
+use crate::{
+    Settings,
+    chart::{Chart, ChartWorkload},
+    chart_tag::{ChartTag, images},
+    kept::KeptImage,
+    migration::needs_migration,
+    tag_of,
+    versions::without_needless_digest,
+};
+
+/// A followed container's image in the chart, which would replace the running one.
+#[derive(Debug, Clone, Copy)]
+pub struct NewVersion<'a> {
+    pub workload: &'a ChartWorkload,
+    pub chart: &'a str,
+    pub running: &'a str,
+    pub chart_tag: ChartTag,
+    pub order: &'a Order,
+    /// The Releases of the workload's target, if they were read.
+    pub releases: &'a [Release],
+    /// The name of that target.
+    pub target: &'a str,
+    /// Whether the target exists before this upgrade.
+    pub has_target: bool,
+}
+
+impl KeptImage {
+    /// The chart's image, as it would replace this one. `None` if Belay does not follow it.
+    pub(crate) fn as_new_version<'a>(
+        &'a self,
+        workload: &'a ChartWorkload,
+    ) -> Option<NewVersion<'a>> {
+        Some(NewVersion {
+            workload,
+            chart: self.chart.trim(),
+            running: &self.live,
+            chart_tag: self.chart_tag,
+            order: &self.order,
+            releases: &[],
+            target: self.target.as_deref()?,
+            has_target: true,
+        })
+    }
+}
+
+impl NewVersion<'_> {
+    /// Whether the data is ready for this version, because the version or its migration has run.
+    fn has_been_migrated(&self, prefix: &AnnotationPrefix) -> bool {
+        self.chart_tag != ChartTag::Untried
+            || self.releases.iter().any(|release| {
+                images(release).any(|image| identifies(self.chart, image))
+                    && has_succeeded(release, prefix)
+            })
+    }
+
+    /// The two steps that start this version after its migration.
+    fn how_to_migrate_first(&self, settings: &Settings) -> String {
+        let namespace = self.workload.namespace.as_str();
+        let running = without_needless_digest(self.running, self.chart);
+        let keep = how_to_name_running(running, self.has_target.then_some(namespace), settings);
+
+        let source = self.workload.setting(AnnotationKey::Repo).unwrap_or_default();
+        let is_fixed = source.parse::<Source>().is_ok_and(|source| source.fixed_tag().is_some());
+        let then = match tag_of(self.chart) {
+            Some(tag) if !is_fixed => {
+                let target = quote(self.target);
+                let arguments =
+                    format!("release deploy {target} {} -n {}", quote(&tag), quote(namespace));
+                format!("run `{}`, which migrates first", settings.cluster_flags.kubectl(arguments))
+            }
+            _ => "Belay deploys the newest push by itself, and migrates first".to_owned(),
+        };
+        format!("First apply the other changes alone: {keep}. Then {then}")
+    }
+}
+
+impl<'a> Chart<'a> {
+    /// The CronJob whose migration the operator would run for this version, and Helm does not.
+    pub fn pending_migration(self, version: &NewVersion<'a>) -> Option<&'a str> {
+        if !needs_migration(version.order, version.chart, version.running)
+            || version.has_been_migrated(self.prefix)
+        {
+            return None;
+        }
+        self.migration(version.workload)
+    }
+
+    /// Like [`Self::pending_migration`], unless a hook or a Job of this upgrade migrates instead.
+    pub fn skipped_migration(
+        self,
+        version: &NewVersion<'a>,
+        settings: &Settings,
+    ) -> Option<&'a str> {
+        let cron_job = self.pending_migration(version)?;
+        if self.migrates_in_upgrade(version.workload, !settings.no_hooks) {
+            return None;
+        }
+        Some(cron_job)
+    }
+
+    /// Returns one refusal for each workload or group that would start without its migration.
+    pub fn refuse_skipped_migrations(
+        self,
+        versions: &[NewVersion<'a>],
+        settings: &Settings,
+    ) -> Vec<Refusal> {
+        // The members of a group share one migration, whose result only one member's Release has.
+        let mut decided: Vec<&ChartWorkload> = versions
+            .iter()
+            .filter(|version| version.has_been_migrated(self.prefix))
+            .map(|version| version.workload)
+            .collect();
+
+        let mut refusals = Vec::new();
+        for version in versions {
+            let workload = version.workload;
+            let Some(cron_job) = self.skipped_migration(version, settings) else { continue };
+            let is_decided = decided
+                .iter()
+                .any(|other| other.is_same_object(workload) || other.is_in_group_with(workload));
+            if is_decided {
+                continue;
+            }
+
+            decided.push(workload);
+            refusals.push(Refusal {
+                object: workload.to_string(),
+                problem: format!(
+                    "{} would start without its migration, because only the operator runs the \
+                     CronJob {cron_job}",
+                    version.chart
+                ),
+                fix: format!(
+                    "{}. If that version needs no migration, add `{}`",
+                    version.how_to_migrate_first(settings),
+                    settings.applier.option("--skip-migration"),
+                ),
+            });
+        }
+        refusals
+    }
+
+    /// Says how to start a version whose migration Helm would skip. `None` if it would skip none.
+    pub(crate) fn how_to_migrate_first(
+        self,
+        version: &NewVersion<'a>,
+        settings: &Settings,
+    ) -> Option<String> {
+        self.skipped_migration(version, settings)?;
+        Some(version.how_to_migrate_first(settings))
+    }
+}

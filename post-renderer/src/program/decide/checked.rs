@@ -1,0 +1,62 @@
+//! Decides the annotation `checked`, for which the operator's first update waits.
+
+use std::collections::BTreeMap;
+
+use belay_api::annotations::{AnnotationKey, Checked};
+use belay_render_rules::chart::Chart;
+
+use crate::{
+    program::read::{HookSource, RelatedObjects, Run, Workload},
+    report::Report,
+};
+
+/// Returns the value for each workload that has the annotation `repo` after this run.
+pub(super) fn decide<'a>(
+    run: &'a Run<'a>,
+    related: &RelatedObjects<'_>,
+    chart: Chart<'_>,
+    report: &mut Report,
+) -> Vec<(&'a Workload<'a>, Checked)> {
+    let annotated = run.workloads.iter().filter(|workload| workload.is_annotated());
+    if run.context.is_preview() {
+        return annotated.map(|workload| (workload, in_newest_revision(run, workload))).collect();
+    }
+
+    let are_hooks_known = !matches!(HookSource::find(run, &related.dry_run), HookSource::Unknown);
+    let why_unseen = match &related.dry_run {
+        Some(Err(why)) if !are_hooks_known => Some(why.to_string()),
+        _ => None,
+    };
+    let findings: BTreeMap<_, _> = chart
+        .find_for_each()
+        .into_iter()
+        .map(|(found_for, found)| {
+            ((&*found_for.kind, &*found_for.namespace, &*found_for.name), (found_for, found))
+        })
+        .collect();
+
+    let mut values = Vec::new();
+    for workload in annotated {
+        let key = (workload.scanned.kind.as_str(), workload.namespace, workload.name());
+        let Some(&(in_chart, found)) = findings.get(&key) else { continue };
+
+        let checked = found.to_checked(are_hooks_known, workload.live_checked());
+        if checked != Checked::NoHook && run.context.is_deploying() {
+            report.hint(chart.describe_wait(in_chart, why_unseen.as_deref()));
+        }
+        values.push((workload, checked));
+    }
+    values
+}
+
+/// A preview repeats the newest revision's value, or helm-diff would show a change for ever. Without
+/// one it does show a change, so that `helmfile apply` makes the upgrade that checks the chart.
+fn in_newest_revision(run: &Run<'_>, workload: &Workload<'_>) -> Checked {
+    let newest = run.observed.newest_record().ok().map(|newest| newest.record.revision);
+    let mut revisions = workload.revisions.iter();
+    let stored = revisions.find(|object| Some(object.record().revision) == newest);
+
+    let path = workload.annotation_path(AnnotationKey::Checked);
+    let value = stored.and_then(|object| object.stored(&path).as_str());
+    value.map_or(Checked::NotSeen, Checked::from_annotation)
+}
