@@ -66,7 +66,9 @@ impl StandIn {
 #[track_caller]
 fn assert_whole(ended: &Output) {
     assert!(ended.status.success(), "{ended:?}");
-    assert_eq!(String::from_utf8_lossy(&ended.stdout), WEB_MANIFEST.replace("1.0.0", "1.4.2"));
+    let checked = "metadata:\n  annotations: {\"belay.dev/checked\":\"not-seen\"}\n";
+    let expected = WEB_MANIFEST.replace("1.0.0", "1.4.2").replace("metadata:\n", checked);
+    assert_eq!(String::from_utf8_lossy(&ended.stdout), expected);
 }
 
 #[rstest]

@@ -36,6 +36,7 @@ metadata:
   annotations:
     belay.dev/repo: acme/scale
     belay.dev/group: {{ has "apart" $has | ternary $name "scale" }}
+    {{ if or (has "job" $has) (has "named" $has) }}belay.dev/hooks: skip{{ end }}
     {{ if has "narrow" $has }}belay.dev/container: app{{ end }}
   {{- end }}
 spec:
