@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use belay_connect::{Transport, TransportOptions};
+use belay_connect::{Transport, TransportOptions, nesting};
 use http::{Request, Response};
 use kube::client::Body;
 use tower::{BoxError, Service, ServiceExt as _};
@@ -47,7 +47,8 @@ pub fn build_transport(config: &kube::Config) -> kube::Result<Transport> {
     belay_connect::build_transport(&config, options).map_err(kube::Error::Service)
 }
 
-/// Builds a client on top of `transport` that updates `clock` from the `Date` of every response.
+/// Builds a client on top of `transport` that updates `clock` from the `Date` of every response,
+/// and that can parse a response however deeply it is nested.
 pub fn build_client_with_transport<S, B>(
     config: &kube::Config,
     clock: &ServerClock,
@@ -69,7 +70,7 @@ where
             if let Some(date) = retry_after::parse_date_header(response.headers()) {
                 clock.record_date(date, sent_at);
             }
-            Ok::<_, S::Error>(response)
+            Ok::<_, S::Error>(nesting::limit(response))
         }
     });
 

@@ -330,14 +330,17 @@ mod tests {
         }
     }
 
-    /// Watches for some virtual time. Returns the requests and the number of listed objects.
-    async fn watched(answers: Vec<Scripted>, duration: Duration) -> (Vec<&'static str>, usize) {
-        let server = Server::answering(answers);
+    fn api_of(server: &Server) -> Api<ConfigMap> {
         let served = server.clone();
         let send = tower::service_fn(move |request| served.clone().serve(request));
         let config = kube::Config::new("https://api.example".parse().unwrap());
-        let api =
-            Api::<ConfigMap>::all(build_client_with_transport(&config, &ServerClock::new(), send));
+        Api::all(build_client_with_transport(&config, &ServerClock::new(), send))
+    }
+
+    /// Watches for some virtual time. Returns the requests and the number of listed objects.
+    async fn watched(answers: Vec<Scripted>, duration: Duration) -> (Vec<&'static str>, usize) {
+        let server = Server::answering(answers);
+        let api = api_of(&server);
 
         let mut counter = Counter::default();
         let watching = watch(api, ListParams::default().limit(1), &mut counter);
@@ -374,6 +377,27 @@ mod tests {
         assert_eq!(counter.others, expected);
         assert_eq!(counter.listed, 1);
         assert!(server.requests()[2].query.contains(&"resourceVersion=2".to_owned()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_deeply_nested_object_is_read_like_any_other() {
+        let fields = format!("{}{{}}{}", r#"{"f:a":"#.repeat(5_000), "}".repeat(5_000));
+        let deep = json!({ "metadata": {
+            "name": "deep", "resourceVersion": "2", "managedFields": [{ "fieldsV1": "FIELDS" }],
+        } });
+        let list = json!({ "metadata": { "resourceVersion": "1" }, "items": [deep] });
+        let answers = [list, json!({ "type": "ADDED", "object": deep })].map(|answer| {
+            let text = format!("{answer}\n").replace("\"FIELDS\"", &fields);
+            Scripted::Response(200, Vec::new(), text)
+                .with_header("content-type", "application/json")
+        });
+
+        let mut counter = Counter::default();
+        let api = api_of(&Server::answering(answers));
+        let watching = watch(api, ListParams::default(), &mut counter);
+        timeout(Duration::from_secs(1), watching).await.unwrap_err();
+
+        assert_eq!((counter.listed, counter.others), (1, vec!["deep".to_owned()]));
     }
 
     #[rstest]

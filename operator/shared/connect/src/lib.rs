@@ -17,6 +17,7 @@ pub mod file;
 pub mod helm_record;
 pub mod kubeconfig;
 mod name_lookup;
+pub mod nesting;
 mod no_proxy;
 pub mod not_found;
 mod overrides;

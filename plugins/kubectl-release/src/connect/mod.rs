@@ -12,7 +12,7 @@ use belay_api::shell::{ClusterFlags, quote};
 use belay_connect::{
     ConfigError, Environment, Overrides, Proxy, error_chain,
     helm_record::{StorageDriver, UnsupportedDriver},
-    kubeconfig,
+    kubeconfig, nesting,
 };
 use http::{HeaderValue, Request, header::ACCEPT_ENCODING};
 use kube::{Client, client::Body, config::AuthInfo};
@@ -94,7 +94,8 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
     let service = Decompression::new(service)
         .gzip(args.disable_compression != Some(true))
-        .map_request(keep_watch_uncompressed);
+        .map_request(keep_watch_uncompressed)
+        .map_response(nesting::limit);
 
     // Helm has no `--cluster`, so a suggested command also names that cluster's server.
     let mut repeated = args.clone();

@@ -1,13 +1,14 @@
 //! Deployments of odd shapes.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::operator::{Bed, Running, Wiring};
+use belay_suite::operator::{Bed, Running, Wiring, support::kubectl};
 use belay_testkit::objects::Workload;
 use k8s_openapi::api::{apps::v1::Deployment, events::v1::Event};
 use kube::{
     Api,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
+use kubectl_release::out::{Console, Terminal};
 use serde_json::json;
 
 use crate::{neighbours::Neighbours, panics, targets::Targets};
@@ -90,6 +91,61 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     }
     operator.stop().await?;
     panics::none()
+}
+
+/// Gives a Deployment an entry of `managedFields` that is deeper than serde_json allows.
+async fn nest_deeply(bed: &Bed, name: &str) -> Result<()> {
+    let fields = (0..130).fold(json!({}), |inner, _| json!({ "f:a": inner }));
+    let entry = json!({
+        "manager": "deep", "operation": "Update", "apiVersion": "apps/v1",
+        "fieldsType": "FieldsV1", "fieldsV1": fields,
+    });
+    let patch = json!([{ "op": "add", "path": "/metadata/managedFields/-", "value": entry }]);
+    let patch = format!("--patch={patch}");
+    kubectl(bed, &["patch", "deployment", name, "--type=json", &patch]).await?;
+
+    let live =
+        kubectl(bed, &["get", "deployment", name, "-ojson", "--show-managed-fields"]).await?;
+    ensure!(live.matches("\"f:a\"").count() == 130, "the API server has dropped the entry");
+    Ok(())
+}
+
+/// The test's own clients cannot read such an object, so it gets a control plane of its own. The
+/// Deployments have no replicas, because the played kubelet is one of those clients.
+#[tokio::test]
+async fn a_deeply_nested_deployment_stops_neither_the_operator_nor_the_plugin() -> Result<()> {
+    let bed = Bed::apart("deep").await?;
+    let runs = async |tag: &str| {
+        let path = "-ojsonpath={.spec.template.spec.containers[0].image}";
+        bed.wait(tag, || async {
+            let image = kubectl(&bed, &["get", "deployment", "web", path]).await?;
+            ensure!(image.trim() == bed.image(tag), "{image}");
+            Ok(())
+        })
+        .await
+    };
+    let unrelated = Workload::deployment("unrelated").replicas(0).image("app", "a.example/b:1");
+    bed.create(&unrelated, "helm").await?;
+    bed.create(&bed.web("1.0.0").replicas(0), "helm").await?;
+    bed.release("v1.0.0").await?;
+
+    // The first is in the operator's first list, and the second comes as an event. The answer to
+    // the operator's own write then has the entry too.
+    nest_deeply(&bed, "unrelated").await?;
+    let operator = bed.operator()?;
+    operator.ready().await?;
+    nest_deeply(&bed, "web").await?;
+    bed.release("v1.1.0").await?;
+    runs("1.1.0").await?;
+
+    let (mut out, captured) =
+        Console::captured(jiff::Timestamp::now(), Terminal::default(), [].into(), "");
+    let words = ["kubectl-release", "status", "-n", &bed.namespace, "--kubeconfig"];
+    let kubeconfig = bed.world.cluster.admin_kubeconfig();
+    let arguments = words.into_iter().map(Into::into).chain([kubeconfig.into()]);
+    Box::pin(kubectl_release::run(arguments.collect(), &mut out)).await;
+    ensure!(captured.stdout.text().contains("1.1.0"), "{}", captured.stderr.text());
+    operator.stop().await
 }
 
 /// A Deployment that is deleted in mid-rollout does not keep a slot from others.
