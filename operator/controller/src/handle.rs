@@ -3,7 +3,10 @@
 //! The servers answer probes from the start, but the [`Operator`] exists only while this replica
 //! leads. They therefore hold an [`OperatorHandle`], into which the leader puts the operator.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use belay_engine::replay::DebugFile;
 
@@ -14,6 +17,7 @@ use crate::{
     operator::Operator,
     queue::Heartbeat,
     reconcile::observe::{Observation, Prefetched},
+    stores::Kind,
 };
 
 /// Gives the health, metrics, debug and webhook endpoints access to the operator.
@@ -25,6 +29,8 @@ struct HandleState {
     operator: Mutex<Option<Arc<Operator>>>,
     /// Why the operator is not ready. It is `None` once it is.
     not_ready: Mutex<Option<NotReady>>,
+    /// The required kinds whose watch has been failing for too long.
+    watch_failures: Mutex<HashMap<Kind, NotReady>>,
     heartbeat: Heartbeat,
 }
 
@@ -33,6 +39,7 @@ impl Default for OperatorHandle {
         Self(Arc::new(HandleState {
             operator: Mutex::new(None),
             not_ready: Mutex::new(Some(NotReady::Starting)),
+            watch_failures: Mutex::default(),
             heartbeat: Heartbeat::default(),
         }))
     }
@@ -49,6 +56,15 @@ impl OperatorHandle {
 
     pub(crate) fn set_ready(&self) {
         *self.0.not_ready.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Sets why the watch of a kind keeps the operator from being ready, or `None` if it does not.
+    pub(crate) fn set_watch_failure(&self, kind: Kind, cause: Option<NotReady>) {
+        let mut failures = self.0.watch_failures.lock().unwrap_or_else(PoisonError::into_inner);
+        match cause {
+            Some(cause) => failures.insert(kind, cause),
+            None => failures.remove(&kind),
+        };
     }
 
     pub(crate) fn set_operator(&self, operator: Option<Arc<Operator>>) {
@@ -111,6 +127,12 @@ impl Inspect for OperatorHandle {
     }
 
     fn check_ready(&self) -> Result<(), NotReady> {
+        // A failing watch comes first, because it explains why a first list does not end.
+        let failures = self.0.watch_failures.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(cause) = failures.values().next() {
+            return Err(cause.clone());
+        }
+
         match &*self.0.not_ready.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(cause) => Err(cause.clone()),
             None => Ok(()),

@@ -33,3 +33,4 @@ mod stores;
 mod tags;
 mod turns;
 mod watch;
+mod watch_health;

@@ -136,6 +136,7 @@ async fn run_as_leader(
     let watches = Watches {
         client: operator.client.clone(),
         namespace,
+        handle,
         stores: operator.stores.clone(),
         list_requests: &operator.list_requests,
         restores: operator.leadership.restores(),

@@ -18,13 +18,15 @@ use k8s_openapi::{
 };
 use kube::{Api, api::ListParams, runtime::watcher::Error};
 use serde::de::DeserializeOwned;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
+    handle::OperatorHandle,
     key::NamespacedName,
     list_requests::{ListListener, ListRequests},
     operator::Operator,
     stores::{CachedKind, Stores, Watched, WatchedRelease, WatchedWorkload},
+    watch_health::WatchHealth,
 };
 
 /// Retry delay for an optional kind that is missing or forbidden.
@@ -37,6 +39,7 @@ pub(crate) struct Watches<'a> {
     pub(crate) client: kube::Client,
     /// The only namespace that is followed, or `None` for all.
     pub(crate) namespace: Option<String>,
+    pub(crate) handle: &'a OperatorHandle,
     pub(crate) stores: Arc<Stores>,
     pub(crate) list_requests: &'a ListRequests,
     pub(crate) restores: Restores,
@@ -100,7 +103,9 @@ impl Watches<'_> {
         api: Api<K>,
         label_selector: Option<String>,
     ) {
+        let is_required = K::EFFECT_IF_MISSING.is_none();
         let feeder = StoreFeeder {
+            health: is_required.then(|| WatchHealth::new(K::KIND, self.handle.clone())),
             stores: self.stores.clone(),
             start_guard: Some(self.start_guard.clone()),
             ready_guard: Some(self.ready_guard.clone()),
@@ -117,6 +122,8 @@ impl Watches<'_> {
 
 /// Feeds the events of one kind into the stores.
 struct StoreFeeder {
+    /// `None` for an optional kind, which has no say in whether the operator stays ready.
+    health: Option<WatchHealth>,
     stores: Arc<Stores>,
     start_guard: Option<mpsc::Sender<()>>,
     ready_guard: Option<mpsc::Sender<()>>,
@@ -210,6 +217,12 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
         Ok(())
     }
 
+    fn watch_works(&mut self) {
+        if let Some(health) = &mut self.health {
+            health.record_success();
+        }
+    }
+
     async fn wants_list(&mut self) {
         tokio::select! {
             () = self.list_requests.next() => {}
@@ -231,11 +244,11 @@ impl<K: CachedKind> Cache<K> for StoreFeeder {
             return Recovery::Relist;
         }
 
-        tracing::warn!(
-            kind = %K::kind(&()),
-            error = error_chain(&error),
-            "a watch failed; will try again"
-        );
+        let error = error_chain(&error);
+        tracing::warn!(kind = %K::kind(&()), error, "a watch failed; will try again");
+        if let Some(health) = &mut self.health {
+            health.record_failure(&error, Instant::now());
+        }
 
         self.failures = self.failures.saturating_add(1);
         if K::EFFECT_IF_MISSING.is_some() && self.failures >= MAX_FAILURES {

@@ -29,6 +29,8 @@ use super::unreadable::{Page, Parsed, parse_object, parse_page};
 const WATCH_SECONDS: u32 = 45;
 /// After this much silence, the watch resumes on a new connection.
 const MAX_SILENCE: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 5);
+/// A watch that has not failed after this time works, even if it has had no event.
+const TIME_TO_FAIL: Duration = Duration::from_secs(5);
 /// A 410 this soon after a list shows that the list has not helped.
 const SOON_AFTER_LIST: Duration = Duration::from_secs(10);
 
@@ -50,6 +52,9 @@ pub trait Cache<K>: Send {
     }
     /// Called when a request fails. The watch continues after the future completes.
     fn failed(&mut self, error: Error) -> impl Future<Output = Recovery> + Send;
+    /// Called whenever a watch has shown that it works. A list does not show that, and neither does
+    /// a watch that fails as soon as it is open.
+    fn watch_works(&mut self) {}
 
     /// Completes if the cache needs a new list. It is awaited only while the watch waits for the
     /// server, and is dropped whenever the server has sent something.
@@ -183,21 +188,37 @@ where
         };
         let mut events = pin!(events.map_err(Error::WatchStartFailed)?);
 
-        while let Some(Ok(Some(event))) =
-            self.unless_list_is_wanted(timeout(MAX_SILENCE, events.next())).await
-        {
-            match event.map_err(Error::WatchFailed)? {
-                WatchEvent::Added(object) | WatchEvent::Modified(object) => {
-                    self.deliver(object, Seen::Changed)?;
+        let mut patience = TIME_TO_FAIL;
+        while let Some(next) = self.unless_list_is_wanted(timeout(patience, events.next())).await {
+            patience = match next {
+                Ok(Some(event)) => {
+                    self.handle(event.map_err(Error::WatchFailed)?)?;
+                    MAX_SILENCE
                 }
-                WatchEvent::Deleted(object) => self.deliver(object, Seen::Deleted)?,
-                WatchEvent::Bookmark(bookmark) => {
-                    self.version = Some(bookmark.metadata.resource_version);
+                Ok(None) => {
+                    self.cache.watch_works();
+                    break;
                 }
-                WatchEvent::Error(status) => return Err(Error::WatchError(status)),
-            }
+                Err(_) if patience == TIME_TO_FAIL => MAX_SILENCE.saturating_sub(TIME_TO_FAIL),
+                Err(_) => break,
+            };
+            self.cache.watch_works();
         }
         Ok(())
+    }
+
+    fn handle(&mut self, event: WatchEvent<Value>) -> Result<(), Error> {
+        match event {
+            WatchEvent::Added(object) | WatchEvent::Modified(object) => {
+                self.deliver(object, Seen::Changed)
+            }
+            WatchEvent::Deleted(object) => self.deliver(object, Seen::Deleted),
+            WatchEvent::Bookmark(bookmark) => {
+                self.version = Some(bookmark.metadata.resource_version);
+                Ok(())
+            }
+            WatchEvent::Error(status) => Err(Error::WatchError(status)),
+        }
     }
 
     /// Hands the object of an event to the cache.
@@ -284,6 +305,7 @@ mod tests {
         listed: usize,
         /// What the watch has delivered, apart from the readable objects of lists.
         others: Vec<String>,
+        has_watch_worked: bool,
     }
 
     impl Cache<ConfigMap> for &mut Counter {
@@ -311,6 +333,10 @@ mod tests {
         }
 
         fn deleted(&mut self, _: &ConfigMap) {}
+
+        fn watch_works(&mut self) {
+            self.has_watch_worked = true;
+        }
 
         async fn failed(&mut self, _: Error) -> Recovery {
             Recovery::Resume
@@ -398,6 +424,20 @@ mod tests {
         timeout(Duration::from_secs(1), watching).await.unwrap_err();
 
         assert_eq!((counter.listed, counter.others), (1, vec!["deep".to_owned()]));
+    }
+
+    #[rstest]
+    #[case::refused(refused(403, None), false)]
+    #[case::unreadable(Scripted::Response(200, Vec::new(), "[1]\n".to_owned()), false)]
+    #[case::without_an_event(Scripted::Response(200, Vec::new(), String::new()), true)]
+    #[tokio::test(start_paused = true)]
+    async fn only_a_watch_that_does_not_fail_works(#[case] answer: Scripted, #[case] works: bool) {
+        let mut counter = Counter::default();
+        let api = api_of(&Server::answering([page("a", ""), answer]));
+        let watching = watch(api, ListParams::default(), &mut counter);
+        timeout(Duration::from_secs(30), watching).await.unwrap_err();
+
+        assert_eq!((counter.listed, counter.has_watch_worked), (1, works));
     }
 
     #[rstest]

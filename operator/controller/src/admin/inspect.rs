@@ -38,6 +38,11 @@ pub enum NotReady {
     ReadingLease { name: String },
     #[error("reading the cluster")]
     ReadingCluster,
+    #[error(
+        "the watch of the kind {kind} has failed for two minutes: {error}; check the operator's \
+         roles, and its connection to the API server"
+    )]
+    WatchFails { kind: String, error: String },
     #[error("shutting down")]
     ShuttingDown,
 }
