@@ -180,6 +180,27 @@ async fn a_release_to_300_targets_is_three_spaced_messages() {
     }
 }
 
+#[rstest]
+#[case::accepted(&[], 2)]
+#[case::after_a_retry(&[503], 3)]
+#[tokio::test]
+async fn finishing_sends_what_waits(#[case] statuses: &[u16], #[case] requests: usize) {
+    let receiver = Receiver::start(None, statuses).unwrap();
+    let mut scene = Scene::new(&[&receiver.origin()]);
+    let hour = Duration::from_hours(1);
+    scene.settings.timing = Timing {
+        gather_delay: hour,
+        min_interval: hour,
+        first_retry_delay: hour,
+        ..scene.settings.timing
+    };
+
+    scene.send(150).finish(wait::SOON).await;
+
+    assert_eq!(receiver.requests().len(), requests);
+    scene.counted(0, DeliveryOutcome::Delivered, 150).await;
+}
+
 #[tokio::test]
 async fn a_receiver_that_never_answers_delays_no_other_and_times_out() {
     let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

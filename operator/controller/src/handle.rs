@@ -116,7 +116,7 @@ impl OperatorHandle {
         sample
     }
 
-    fn operator(&self) -> Option<Arc<Operator>> {
+    pub(crate) fn operator(&self) -> Option<Arc<Operator>> {
         self.0.operator.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -18,6 +18,9 @@ use crate::{admin::NotReady, key::Key, queue, stores::Stores, watch::Watches};
 
 /// Poll interval while the CRDs do not match this version.
 const SCHEMA_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the last notifications may take. Kubernetes kills the pod 30 seconds after SIGTERM, and
+/// the running reconciles end first.
+const TIME_FOR_NOTIFICATIONS: Duration = Duration::from_secs(15);
 
 /// Follows all targets until `stop`; then finishes the running reconciles and releases the Lease.
 ///
@@ -56,8 +59,16 @@ pub async fn operate(
     };
 
     handle.set_not_ready(NotReady::ShuttingDown);
+    let operator = handle.operator();
     handle.set_operator(None);
-    if let Err(error) = election.release().await {
+    // The next leader announces only its own writes, so what still waits here would be lost.
+    let last_notifications = async {
+        if let Some(notifier) = operator.as_ref().and_then(|operator| operator.notifier.as_ref()) {
+            notifier.finish(TIME_FOR_NOTIFICATIONS).await;
+        }
+    };
+    let (released, ()) = tokio::join!(election.release(), last_notifications);
+    if let Err(error) = released {
         tracing::warn!(
             error = error_chain(&error),
             "could not release the Lease; it will expire by itself"

@@ -20,7 +20,11 @@ use data_encoding::HEXLOWER;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use tokio::{sync::Notify, task::JoinSet, time::Instant};
+use tokio::{
+    sync::{Notify, watch},
+    task::JoinSet,
+    time::Instant,
+};
 
 use self::webhook::Webhook;
 use crate::{
@@ -32,6 +36,8 @@ use crate::{
 const MAX_ATTEMPTS: u32 = 5;
 /// Each retry waits this many times as long as the one before.
 const BACKOFF_FACTOR: u32 = 4;
+/// No wait of Belay's own is longer once the operator stops. Slack accepts one message a second.
+const LONGEST_FINAL_WAIT: Duration = Duration::from_secs(1);
 /// How many bytes of a message's hash make up its id.
 const ID_BYTES: usize = 16;
 
@@ -122,10 +128,12 @@ impl DeliveryOutcome {
 /// Called with the name of a webhook, an outcome, and the number of events that had it.
 type OnOutcome = dyn Fn(&str, DeliveryOutcome, usize) + Send + Sync;
 
-/// Sends events to all webhooks. Dropping it stops all deliveries.
+/// Sends events to all webhooks. Dropping it stops all deliveries, so call [`Self::finish`] first.
 pub struct Notifier {
     outboxes: Vec<Arc<Outbox>>,
     github: GithubSite,
+    /// Turns true when the operator stops. Each task drops its receiver when it has sent all.
+    is_finishing: watch::Sender<bool>,
     _tasks: JoinSet<()>,
 }
 
@@ -140,6 +148,7 @@ impl Notifier {
         let http = settings.build_client(hosts.clone())?;
         let on_outcome = Arc::new(on_outcome);
 
+        let is_finishing = watch::Sender::new(false);
         let mut outboxes = Vec::new();
         let mut tasks = JoinSet::new();
         for folder in &settings.folders {
@@ -157,10 +166,10 @@ impl Notifier {
                 event_added: Notify::new(),
                 on_outcome: on_outcome.clone(),
             });
-            tasks.spawn(outbox.clone().run());
+            tasks.spawn(outbox.clone().run(Pace(is_finishing.subscribe())));
             outboxes.push(outbox);
         }
-        Ok(Self { outboxes, github: settings.github.clone(), _tasks: tasks })
+        Ok(Self { outboxes, github: settings.github.clone(), is_finishing, _tasks: tasks })
     }
 
     /// Returns where the links to release notes lead.
@@ -173,6 +182,38 @@ impl Notifier {
         for outbox in self.outboxes.iter().filter(|outbox| outbox.subscription.wants(event)) {
             outbox.push(event.clone());
         }
+    }
+
+    /// Sends all events that still wait, whether they are due or not. Gives up after `patience`.
+    pub async fn finish(&self, patience: Duration) {
+        self.is_finishing.send_replace(true);
+        if tokio::time::timeout(patience, self.is_finishing.closed()).await.is_err() {
+            tracing::warn!("notifications dropped: a webhook did not accept them before the stop");
+        }
+    }
+}
+
+/// The waits of one webhook's task, which get short when the operator stops.
+struct Pace(watch::Receiver<bool>);
+
+impl Pace {
+    fn is_finishing(&self) -> bool {
+        *self.0.borrow()
+    }
+
+    async fn until_finishing(&mut self) {
+        // An error means that the notifier was dropped, which aborts this task.
+        let _ = self.0.wait_for(|is_finishing| *is_finishing).await;
+    }
+
+    /// Waits for the longer of the two times. Only Belay's `own` is ever cut short.
+    async fn wait(&mut self, own: Duration, asked_by_receiver: Duration) {
+        let start = Instant::now();
+        tokio::select! {
+            () = wait_until(start + own) => {}
+            () = self.until_finishing() => wait_until(start + own.min(LONGEST_FINAL_WAIT)).await,
+        }
+        wait_until(start + asked_by_receiver).await;
     }
 }
 
@@ -212,7 +253,7 @@ impl Outbox {
         self.event_added.notify_one();
     }
 
-    async fn run(self: Arc<Self>) {
+    async fn run(self: Arc<Self>, mut pace: Pace) {
         let webhook = &self.webhook.name;
         // The counters start at 0, because an alert on a counter's increase misses its first value.
         for outcome in [DeliveryOutcome::Delivered, DeliveryOutcome::Dropped] {
@@ -224,13 +265,12 @@ impl Outbox {
         }
 
         let mut chat = Chat::default();
-        loop {
-            while self.backlog().is_empty() {
-                self.event_added.notified().await;
-            }
-            wait(self.timing.gather_delay).await;
+        while self.await_event(&mut pace).await {
+            pace.wait(self.timing.gather_delay, Duration::ZERO).await;
 
-            let events = self.backlog().take_batch(self.started.elapsed());
+            // No later event will join those that wait for one, once the operator stops.
+            let now = if pace.is_finishing() { Duration::MAX } else { self.started.elapsed() };
+            let events = self.backlog().take_batch(now);
             let format = self.subscription.format;
             let Some(body) =
                 NotificationBody::new(format, self.cluster.as_deref(), &events, &mut chat)
@@ -240,14 +280,36 @@ impl Outbox {
                 continue;
             };
 
-            let Delivery { outcome, retry_after } = self.deliver(&body, &events).await;
+            let Delivery { outcome, retry_after } = self.deliver(&body, &events, &mut pace).await;
             (self.on_outcome)(webhook, outcome, events.len());
-            wait(self.timing.min_interval.max(retry_after)).await;
+            if pace.is_finishing() && self.backlog().is_empty() {
+                return;
+            }
+            pace.wait(self.timing.min_interval, retry_after).await;
         }
     }
 
+    /// Waits until the backlog has an event. Returns false if the operator stops without one.
+    async fn await_event(&self, pace: &mut Pace) -> bool {
+        while self.backlog().is_empty() {
+            if pace.is_finishing() {
+                return false;
+            }
+            tokio::select! {
+                () = self.event_added.notified() => {}
+                () = pace.until_finishing() => {}
+            }
+        }
+        true
+    }
+
     /// Sends one message, with retries.
-    async fn deliver(&self, body: &NotificationBody<'_>, events: &[Event]) -> Delivery {
+    async fn deliver(
+        &self,
+        body: &NotificationBody<'_>,
+        events: &[Event],
+        pace: &mut Pace,
+    ) -> Delivery {
         let webhook = &self.webhook.name;
         let body = json!(body).to_string();
         // The id lets a receiver recognise a retry. It is a hash of the events, in which two
@@ -281,7 +343,7 @@ impl Outbox {
             }
 
             tracing::warn!(webhook, error, attempt, "notification failed; it will be retried");
-            wait(backoff.max(failure.retry_after)).await;
+            pace.wait(backoff, failure.retry_after).await;
             attempt += 1;
             backoff *= BACKOFF_FACTOR;
         }
@@ -289,6 +351,6 @@ impl Outbox {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the pace of messages and retries")]
-async fn wait(duration: Duration) {
-    tokio::time::sleep(duration).await;
+async fn wait_until(time: Instant) {
+    tokio::time::sleep_until(time).await;
 }

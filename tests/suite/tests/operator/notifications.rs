@@ -112,6 +112,21 @@ async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
 }
 
 #[tokio::test]
+async fn an_operator_that_stops_sends_the_message_that_still_waits() -> Result<()> {
+    let bed = Bed::new("farewell").await?;
+    let webhook = Webhook::start()?;
+    let mut wiring = webhook.wiring()?;
+    wiring.notify.as_mut().context("no webhook")?.timing.gather_delay = Duration::from_hours(1);
+    let operator = bed.following(wiring).await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+
+    operator.stop().await?;
+    assert_eq!(webhook.types(), ["release.succeeded"]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_outage_and_a_request_for_approval_are_announced() -> Result<()> {
     let bed = Bed::new("notifyoutage").await?;
     let webhook = Webhook::start()?;
