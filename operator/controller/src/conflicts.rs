@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use belay_engine::support::backoff;
 use tokio::time::Instant;
 
 use crate::{
@@ -60,8 +61,7 @@ impl Conflicts {
 
         self.count = self.count.saturating_add(1);
         let doublings = self.count.saturating_sub(MAX_ORDINARY);
-        let wait = CONFLICT_RETRY_DELAY.saturating_mul(2_u32.saturating_pow(doublings));
-        let wait = wait.min(MAX_RETRY_DELAY);
+        let wait = backoff::delay(CONFLICT_RETRY_DELAY, doublings + 1, MAX_RETRY_DELAY);
         self.retry_at = now + wait;
         Reaction { wait, warns: doublings == 1, lists_again: doublings > 0 }
     }

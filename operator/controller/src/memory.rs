@@ -23,6 +23,7 @@ use belay_engine::{
     plan::{Intent, PlannedEvent, StatusMessages},
     selection::ReleaseQuery,
     stored::failure_log::LogSubject,
+    support::backoff,
 };
 use tokio::time::Instant;
 
@@ -145,7 +146,7 @@ pub(crate) struct StepId {
 #[derive(Clone, Copy)]
 struct Backoff {
     retry_at: Instant,
-    delay: Duration,
+    failures: u32,
 }
 
 /// Objects as they were before the operator wrote their status, for comparison afterwards. The
@@ -311,12 +312,13 @@ impl KeyState {
     /// caused by a watch event, does not double the delay. Otherwise the many events of one rollout
     /// would turn an outage of seconds into a wait of minutes.
     pub(crate) fn record_failed_write(&mut self, now: Instant) -> Duration {
-        let delay = match self.backoff {
+        let failures = match self.backoff {
             Some(Backoff { retry_at, .. }) if now < retry_at => return retry_at - now,
-            Some(Backoff { delay, .. }) => (delay * 2).min(MAX_RETRY_DELAY),
-            None => MIN_RETRY_DELAY,
+            Some(Backoff { failures, .. }) => failures.saturating_add(1),
+            None => 1,
         };
-        self.backoff = Some(Backoff { retry_at: now + delay, delay });
+        let delay = backoff::delay(MIN_RETRY_DELAY, failures, MAX_RETRY_DELAY);
+        self.backoff = Some(Backoff { retry_at: now + delay, failures });
         delay
     }
 

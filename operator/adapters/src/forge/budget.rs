@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use belay_clock::{after, between};
+use belay_engine::support::backoff;
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 
@@ -149,9 +150,8 @@ impl Budget {
 
     /// Counts a secondary limit that names no delay, and returns the delay to use for it.
     fn next_secondary_delay(&mut self) -> Duration {
-        let factor = 2_u32.saturating_pow(self.secondary_limits);
         self.secondary_limits = self.secondary_limits.saturating_add(1);
-        SECONDARY_DELAY.saturating_mul(factor).min(MAX_SECONDARY_DELAY)
+        backoff::delay(SECONDARY_DELAY, self.secondary_limits, MAX_SECONDARY_DELAY)
     }
 
     /// Forgets the quota, because a new token has its own. A requested delay stays, because

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use belay_clock::{after, between};
+use belay_engine::support::backoff;
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
@@ -59,9 +60,7 @@ pub struct PollPace {
 pub fn next_poll(now: Timestamp, outcome: PollOutcome, pace: &PollPace, seed: u64) -> Timestamp {
     let mut interval = interval_within_quota(now, pace);
     if let PollOutcome::Failed { in_a_row } = outcome {
-        let factor = 2_u32.saturating_pow(in_a_row.saturating_sub(1));
-        let backoff = interval.saturating_mul(factor).min(MAX_BACKOFF);
-        interval = interval.max(backoff);
+        interval = interval.max(backoff::delay(interval, in_a_row, MAX_BACKOFF));
     }
 
     match outcome {

@@ -7,13 +7,14 @@
 
 use std::time::Duration;
 
+use belay_engine::support::backoff;
 use tokio::time::Instant;
 
 /// The minimum time between two polls that hints cause. A hint that arrives later than this after a
 /// poll is assumed not to be caused by that poll.
 const MIN_GAP: Duration = Duration::from_secs(5);
-/// Makes the gap longer than any sensible poll interval.
-const MAX_DOUBLINGS: u32 = 16;
+/// This is longer than any sensible poll interval.
+const MAX_GAP: Duration = Duration::from_hours(96);
 
 #[derive(Default)]
 pub(super) struct Hints {
@@ -35,8 +36,7 @@ impl Hints {
         match self.last_poll {
             Some(last) if now < last + MIN_GAP => {
                 // The first poll that finds nothing new does not lengthen the gap yet.
-                let doublings = self.fruitless_polls.saturating_sub(1).min(MAX_DOUBLINGS);
-                self.due = Some(last + MIN_GAP * (1 << doublings));
+                self.due = Some(last + backoff::delay(MIN_GAP, self.fruitless_polls, MAX_GAP));
             }
             _ => {
                 self.fruitless_polls = 0;

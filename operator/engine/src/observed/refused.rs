@@ -5,12 +5,15 @@ use std::mem;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{intent::Intent, selection::MAX_FALLBACKS, settings::Timings, support::time};
+use crate::{
+    intent::Intent,
+    selection::MAX_FALLBACKS,
+    settings::Timings,
+    support::{backoff, time},
+};
 
 /// The delay after a refusal doubles up to this one.
 const LONGEST_DELAY: SignedDuration = SignedDuration::from_mins(5);
-/// After this many doublings, even a delay of one second is above [`LONGEST_DELAY`].
-const MAX_DOUBLINGS: u32 = 9;
 
 /// A refused apply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,9 +113,7 @@ impl RefusedApply {
 
     /// When an update is tried again.
     pub(crate) fn retry_time(&self, timings: &Timings) -> Timestamp {
-        let doublings = self.times.saturating_sub(1).min(MAX_DOUBLINGS);
-        let delay = time::signed(timings.refusal_delay).saturating_mul(2_i32.pow(doublings));
-        time::after_signed(self.at, delay.min(LONGEST_DELAY))
+        backoff::end(self.at, timings.refusal_delay, self.times, LONGEST_DELAY)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Small tools that several subjects use. None of them knows about targets or Releases.
 
+pub mod backoff;
 pub mod commits;
 pub(crate) mod fact;
 pub(crate) mod json;

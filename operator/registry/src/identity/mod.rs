@@ -18,6 +18,7 @@ use std::{
 
 use belay_clock::{after, between};
 use belay_connect::Environment;
+use belay_engine::support::backoff;
 use jiff::Timestamp;
 
 use self::{client::TokenClient, error::TokenError};
@@ -99,8 +100,8 @@ struct CachedToken {
     token: Option<Token>,
     /// When the next exchange is due.
     renew_at: Timestamp,
-    /// The delay after the last exchange, if that failed.
-    backoff: Duration,
+    /// How many exchanges in a row have failed.
+    failures: u32,
     /// Why the last exchange failed.
     problem: String,
 }
@@ -114,8 +115,8 @@ impl CachedToken {
 
     /// Keeps the old token, and postpones the next exchange.
     fn record_failure(&mut self, problem: String, now: Timestamp) {
-        self.backoff = (self.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
-        self.renew_at = after(now, self.backoff);
+        self.failures = self.failures.saturating_add(1);
+        self.renew_at = after(now, backoff::delay(MIN_BACKOFF, self.failures, MAX_BACKOFF));
         self.problem = problem;
     }
 }

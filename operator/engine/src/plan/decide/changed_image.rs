@@ -6,7 +6,6 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
-    Duration,
     annotations::AnnotationKey,
     reasons::BlockedReason,
     target::{EventReason, WaitReason},
@@ -26,7 +25,7 @@ use crate::{
         rollback,
         target_view::{Replaced, Target},
     },
-    support::{message::Message, time},
+    support::{backoff, message::Message, time},
 };
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -37,8 +36,6 @@ const MAX_REVERTS: usize = 3;
 /// this period instead of a day. Every run of a pipeline may write the bare tag, and leaving it in
 /// place would let pods pull any image.
 const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
-/// How often the delay before a repair doubles at most, which keeps the shift from overflowing.
-const MAX_DOUBLINGS: usize = 16;
 
 /// What the later rules must know about the image.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -220,9 +217,8 @@ fn is_repair_due(target: &Target<'_>, change: &ForeignChange<'_>, findings: &mut
 
     let today =
         reverts(target).filter(|reverted| time::after_signed(*reverted, DAY) > target.now).count();
-    let doublings = today.saturating_sub(1).min(MAX_DOUBLINGS);
-    let delay = target.operator.timings.reapply_delay.as_secs().saturating_mul(1 << doublings);
-    let due = time::after(recorded, Duration::from_secs(delay));
+    let first_delay = target.operator.timings.reapply_delay;
+    let due = backoff::end(recorded, first_delay, today, SignedDuration::MAX);
     if target.now < due {
         findings.wait_until(WaitReason::ReassertBackoff, due);
     }

@@ -13,7 +13,7 @@ use crate::{
     plan::{PauseIntent, Precondition, Step, findings::Findings, target_view::Target},
     settings::Settings,
     stored::pause_owner::PauseClaim,
-    support::time,
+    support::{backoff, time},
 };
 
 /// A claim expires after twice the rollout's deadline plus this margin.
@@ -21,7 +21,7 @@ const EXPIRY_MARGIN: SignedDuration = SignedDuration::from_mins(5);
 /// The delay after the API server has denied a write, or reported a conflict.
 const DELAY_AFTER_DENIAL: SignedDuration = SignedDuration::from_mins(5);
 /// The delay after a failed write doubles from one second up to this.
-const MAX_RETRY_SECONDS: u64 = 30;
+const LONGEST_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
 
 /// The two writes to a ScaledObject.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -207,9 +207,7 @@ pub(super) fn backoff<'a>(
 
     let is_transient = matches!(refusal.cause, RefusalCause::Failed { .. });
     let retry = if is_transient {
-        let doublings = refusal.times.saturating_sub(1);
-        let seconds = 2_u64.saturating_pow(doublings).min(MAX_RETRY_SECONDS);
-        time::after(refusal.at, Duration::from_secs(seconds))
+        backoff::end(refusal.at, Duration::from_secs(1), refusal.times, LONGEST_RETRY_DELAY)
     } else {
         time::after_signed(refusal.at, DELAY_AFTER_DENIAL)
     };

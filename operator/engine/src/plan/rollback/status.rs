@@ -20,12 +20,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use crate::{
     history::{History, is_system, refusal, rollback_name, tag},
     plan::{PlannedEvent, Precondition, Step, common::objects::put_condition, findings::Findings},
-    support::time,
+    support::{backoff, time},
 };
 
 /// How many attempts a Rollback gets before it fails, or counts as refused if it keeps trying.
 pub(crate) const MAX_ATTEMPTS: i32 = 3;
-const MAX_BACKOFF_SECONDS: u64 = 120;
+const LONGEST_DELAY: std::time::Duration = std::time::Duration::from_mins(2);
 const MAX_JITTER_PERCENT: u64 = 25;
 
 /// How a Rollback ended.
@@ -247,10 +247,8 @@ impl History<'_> {
     /// When the attempt after this one is due, with exponential backoff. The jitter follows from
     /// the Rollback's name, so that the same facts always give the same plan.
     fn next_attempt(&self, rollback: &Rollback, attempt: i32) -> Timestamp {
-        let first_wait = self.settings.timings.attempt_delay.as_secs();
-        let doublings = u32::try_from(attempt.saturating_sub(1)).unwrap_or_default();
-        let wait =
-            first_wait.saturating_mul(2_u64.saturating_pow(doublings)).min(MAX_BACKOFF_SECONDS);
+        let first_wait = time::signed(self.settings.timings.attempt_delay).unsigned_abs();
+        let wait = backoff::delay(first_wait, attempt, LONGEST_DELAY).as_secs();
 
         let name_hash: u64 = rollback_name(rollback).bytes().map(u64::from).sum();
         let jitter_percent = name_hash % (MAX_JITTER_PERCENT + 1);

@@ -21,7 +21,7 @@ use crate::{
         migration::MigrationRecord,
         rejected::Rejected,
     },
-    support::time,
+    support::backoff,
     version::Rank,
 };
 
@@ -204,10 +204,7 @@ impl<'a> Target<'a> {
             return None;
         }
 
-        let doublings = u32::try_from(failures.saturating_sub(1)).unwrap_or_default();
-        let first_wait = time::signed(self.operator.timings.temporary_block);
-        let wait = first_wait.saturating_mul(2_i32.saturating_pow(doublings));
-        Some(time::after_signed(self.now, wait.min(LONGEST_WAIT)))
+        Some(backoff::end(self.now, self.operator.timings.temporary_block, failures, LONGEST_WAIT))
     }
 
     /// Why the next try of a version must wait, if it was not to blame for its failure. While the
