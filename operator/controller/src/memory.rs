@@ -15,10 +15,8 @@ use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
     driver::AnsweredCall,
-    migration::{MigrationObjects, MigrationQuery, RefusedJob},
-    observed::{
-        DryRun, Fact, FailedWrite, ImageAnswer, PauseRefused, RefusalCause, RefusedApply, Scaler,
-    },
+    migration::{MigrationObjects, MigrationQuery},
+    observed::{DryRun, Fact, FailingWrites, ImageAnswer, RefusalCause, Scaler, Write},
     placement::Placement,
     plan::{Intent, PlannedEvent, StatusMessages},
     selection::ReleaseQuery,
@@ -73,24 +71,13 @@ pub(crate) struct KeyState {
     pub(crate) migration_reads: Lookups<MigrationQuery, Fact<MigrationObjects>>,
     /// The last read of a failing version's log. The lines themselves are not kept here.
     pub(crate) log_reads: Lookups<LogSubject, ()>,
-    /// The last write of a migration's Job, if it was refused.
-    pub(crate) refused_job: Option<Box<RefusedJob>>,
     /// What `image_checks` were checked with.
     checked_with: Option<CheckInputs>,
-    /// The dry runs that are pending. A result goes to `accepted_dry_run` or `refused_apply`.
+    /// The dry runs that are pending. A result goes to `accepted_dry_run` or `failing_writes`.
     pub(crate) pending_dry_runs: Lookups<Box<Intent>, ()>,
     /// The last dry run, if it was accepted and no apply has followed.
     pub(crate) accepted_dry_run: Option<Arc<DryRun>>,
-    /// The last apply or dry run, if it was refused.
-    pub(crate) refused_apply: Option<RefusedApply>,
-    /// The updates that admission has denied since the last accepted apply.
-    pub(crate) denied_updates: Vec<RefusedApply>,
-    /// The last write of a pause, if it was refused.
-    pub(crate) refused_pause: Option<PauseRefused>,
-    /// The step that keeps failing, unless one of the fields above is about it.
-    pub(crate) failing_step: Option<Box<FailingStep>>,
-    /// Whether the last write of the ReleaseTarget's status has failed, so that it is out of date.
-    pub(crate) is_status_unwritten: bool,
+    pub(crate) failing_writes: FailingWrites,
     /// The open watch of the pods.
     pub(crate) watched_pods: Option<WatchedPods>,
     /// Whether an event has said that the pods are polled because they cannot be watched.
@@ -124,22 +111,6 @@ pub(crate) struct WatchedPods {
     /// Makes the operator's clock ignore jumps of the system's time while the rollout is judged,
     /// because a jump could end a deadline or the bake time early.
     pub(crate) _jump_guard: JumpGuard,
-}
-
-/// A step whose write has failed every time since it was first planned.
-pub(crate) struct FailingStep {
-    pub(crate) id: StepId,
-    /// When the failures began, or when `overdue` was last set.
-    since: Instant,
-    /// The failure that stalls the target, once the step has failed for long enough.
-    pub(crate) overdue: Option<FailedWrite>,
-}
-
-/// Tells a step from others, whatever its precondition.
-#[derive(PartialEq, Eq)]
-pub(crate) struct StepId {
-    pub(crate) label: &'static str,
-    pub(crate) object: String,
 }
 
 /// The wait after a failed write.
@@ -243,7 +214,8 @@ impl Memory {
     /// The targets whose status cannot be written.
     pub(crate) fn unwritten_targets(&self) -> Vec<TargetId> {
         let states = self.states();
-        let unwritten = states.iter().filter(|(_, state)| state.is_status_unwritten);
+        let unwritten =
+            states.iter().filter(|(_, state)| state.failing_writes.contains(&Write::Status));
         unwritten.filter_map(|(key, _)| key.target().cloned()).collect()
     }
 
@@ -322,29 +294,6 @@ impl KeyState {
         delay
     }
 
-    /// Remembers that a step has failed. Returns whether there is a new failure to stall the target
-    /// with. That is so only once in each `timeout`, because the server's words may differ each
-    /// time, and every write of the status causes another attempt.
-    pub(crate) fn record_failed_step(
-        &mut self,
-        id: StepId,
-        failure: FailedWrite,
-        timeout: Duration,
-        now: Instant,
-    ) -> bool {
-        let Some(failing) = self.failing_step.as_mut().filter(|failing| failing.id == id) else {
-            self.failing_step = Some(Box::new(FailingStep { id, since: now, overdue: None }));
-            return false;
-        };
-
-        let is_due = now - failing.since >= timeout;
-        if is_due {
-            failing.since = now;
-            failing.overdue = Some(failure);
-        }
-        is_due
-    }
-
     pub(crate) fn reset_backoff(&mut self) {
         self.backoff = None;
     }
@@ -355,42 +304,18 @@ impl KeyState {
         self.conflicts = None;
     }
 
-    /// Stores a refused apply, and counts how often in a row it was refused in that way.
-    pub(crate) fn record_refused_apply(
-        &mut self,
-        intent: &Intent,
-        cause: RefusalCause,
-        now: Timestamp,
-    ) {
-        let refused = RefusedApply::record(
-            self.refused_apply.as_ref(),
-            &mut self.denied_updates,
-            intent,
-            cause,
-            now,
-        );
-        self.refused_apply = Some(refused);
-        self.accepted_dry_run = None;
+    /// Remembers why a write has failed. A refused apply outdates the last accepted dry run.
+    pub(crate) fn record_failure(&mut self, write: Write, cause: RefusalCause, now: Timestamp) {
+        if matches!(write, Write::Apply(_)) {
+            self.accepted_dry_run = None;
+        }
+        self.failing_writes.record(write, cause, now);
     }
 
     /// Stores an accepted dry run, and forgets the refusals that it has disproved.
     pub(crate) fn record_accepted_dry_run(&mut self, intent: Intent, now: Timestamp) {
-        self.refused_apply.take_if(|refused| refused.is_ended_by_dry_run());
-        self.denied_updates.retain(|denied| denied.release != intent.release);
+        self.failing_writes.forget_after_dry_run(&intent);
         self.accepted_dry_run = Some(Arc::new(DryRun { intent, at: now }));
-    }
-
-    /// Stores a refused write of a pause, and counts how often in a row it was refused. Setting a
-    /// pause and dropping it are counted separately.
-    pub(crate) fn record_refused_pause(&mut self, new: PauseRefused) {
-        let earlier_refusals = match &self.refused_pause {
-            Some(old) if old.scaled_object == new.scaled_object && old.is_drop == new.is_drop => {
-                old.times
-            }
-            _ => 0,
-        };
-        self.refused_pause =
-            Some(PauseRefused { times: earlier_refusals.saturating_add(1), ..new });
     }
 
     /// Remembers the events of this reconcile, and returns those that the last one did not have.
@@ -415,21 +340,5 @@ mod tests {
         assert_eq!(waits, [1, 1, 1, 2, 1, 4, 8, 7, 16, 32, 64, 128, 256, 300]);
         state.reset_backoff();
         assert_eq!(state.record_failed_write(start), MIN_RETRY_DELAY);
-    }
-
-    #[test]
-    fn a_step_stalls_after_its_own_minute_and_its_words_change_once_a_minute() {
-        let mut state = KeyState::default();
-        let start = Instant::now();
-        let failures = [("a", 0), ("b", 30), ("b", 89), ("b", 90), ("b", 91), ("b", 150)];
-
-        let shown = failures.map(|(object, second)| {
-            let id = StepId { label: "create-release", object: object.to_owned() };
-            let failure = FailedWrite { error: second.to_string(), is_denied: true };
-            let now = start + Duration::from_secs(second);
-            state.record_failed_step(id, failure, Duration::from_mins(1), now);
-            state.failing_step.as_ref().unwrap().overdue.clone().map(|failure| failure.error)
-        });
-        assert_eq!(shown.map(Option::unwrap_or_default), ["", "", "", "90", "90", "150"]);
     }
 }

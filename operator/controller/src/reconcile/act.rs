@@ -9,7 +9,7 @@ use belay_adapters::cluster::{ErrorClass, RequestError, WriteResult, WriteScope}
 use belay_api::{limits::clip, target::EventReason};
 use belay_connect::error_chain;
 use belay_engine::{
-    observed::RefusalCause,
+    observed::{RefusalCause, Write},
     plan::{ApplyReason, Intent, PlannedEvent, Step},
 };
 
@@ -124,9 +124,7 @@ impl Operator {
         let result = if matches!(response, WriteResult::Refused(_)) { "refused" } else { "ok" };
         self.metrics.record_write(step_label, result);
         tracing::info!(object = object_name(step), "carried out the step");
-        self.memory.with(key, |state| {
-            state.failing_step.take_if(|failing| failing.id == step_id(step));
-        });
+        self.forget_failures(key, |write| *write == step_id(step));
         if response != WriteResult::Exists {
             self.memory.with(key, KeyState::record_answered_write);
         }
@@ -160,7 +158,7 @@ impl Operator {
             return ReconcileOutcome::Refused;
         }
 
-        self.remember_failure(key, step, error);
+        self.remember_failed_step(key, step, error);
         self.retry_write(key, step_label, object, error, retry_policy(scope, step))
     }
 
@@ -190,7 +188,7 @@ impl Operator {
             }
             WriteResult::Target(target) => store(Object::ReleaseTarget(target)),
             WriteResult::AnalysisRun(run) => store(Object::AnalysisRun(run)),
-            WriteResult::Job => self.memory.with(key, |state| state.refused_job = None),
+            WriteResult::Job => self.forget_failures(key, |write| matches!(write, Write::Job(_))),
             WriteResult::Applied { workload, unexpected_ownership } => {
                 self.handle_applied(key, scope, unexpected_ownership);
                 store(Object::Workload(workload));
@@ -203,7 +201,7 @@ impl Operator {
                     let cause = RefusalCause::Denied { message: message.to_owned() };
                     return self.handle_refusal(key, scope, step, cause);
                 }
-                self.memory.if_present(key, |state| state.refused_pause = None);
+                self.forget_failures(key, |write| matches!(write, Write::Pause { .. }));
             }
             WriteResult::Refused(cause) => {
                 return self.handle_refusal(key, scope, step, cause);
@@ -231,11 +229,8 @@ impl Operator {
 
     /// Forgets earlier refusals after an apply, and reports fields that Belay owns unexpectedly.
     fn handle_applied(&self, key: &Key, scope: WriteScope<'_>, unexpected: Option<String>) {
-        self.memory.with(key, |state| {
-            state.refused_apply = None;
-            state.denied_updates = Vec::new();
-            state.accepted_dry_run = None;
-        });
+        self.forget_failures(key, |write| matches!(write, Write::Apply(_)));
+        self.memory.with(key, |state| state.accepted_dry_run = None);
 
         if let Some(unexpected) = unexpected {
             let message = clip(&unexpected, MAX_OWNERSHIP_MESSAGE);

@@ -40,16 +40,16 @@ impl Operator {
 
         let migration = self.memory.if_present(key, |state| MigrationFacts {
             answer: state.migration_reads.answers().last().cloned(),
-            refused_write: state.refused_job.as_deref().cloned(),
+            refused_write: state.failing_writes.refused_job(),
         });
-        let denied = self.memory.if_present(key, |state| state.denied_updates.clone());
 
         Automation {
             policies,
             analysis,
             migration: migration.unwrap_or_default(),
             dry_runs: self.accepted_dry_runs(target),
-            denied_updates: denied.unwrap_or_default(),
+            // `FailingWrites::show_applies` fills this in, for a target that has a workload.
+            denied_updates: Vec::new(),
             failure_log: self.observe_failure_log(key, snapshot),
         }
     }

@@ -6,7 +6,7 @@ use belay_adapters::cluster::{ErrorClass, RequestError, WriteResult, WriteScope}
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::{
-    observed::{DryRun, RefusalCause},
+    observed::{DryRun, RefusalCause, Write},
     plan::Intent,
 };
 
@@ -66,7 +66,7 @@ impl Operator {
             }
             match answer {
                 Ok(()) => state.record_accepted_dry_run(intent, now),
-                Err(cause) => state.record_refused_apply(&intent, cause, now),
+                Err(cause) => state.record_failure(Write::Apply(Box::new(intent)), cause, now),
             }
         });
         self.stores.wake_peers(workload);

@@ -193,7 +193,7 @@ impl Operator {
             };
             let limitations = self.observe_limitations(workload, watch, source.is_refused_by_proxy);
 
-            Observed {
+            let mut observed = Observed {
                 namespace: key.namespace().to_owned(),
                 workload: Fact::known(Some(workload.facts.clone()), now),
                 target: Fact::known(target, now),
@@ -207,11 +207,13 @@ impl Operator {
                 scaler,
                 claims: snapshot.claims.iter().map(|claim| (**claim).clone()).collect(),
                 neighbours: Fact::known(neighbours, now),
-                refused_apply: state.refused_apply.clone(),
-                pause_refused: state.refused_pause.clone(),
+                refused_apply: None,
+                pause_refused: state.failing_writes.refused_pause(),
                 limitations,
                 automation,
-            }
+            };
+            state.failing_writes.show_applies(&mut observed);
+            observed
         })
     }
 

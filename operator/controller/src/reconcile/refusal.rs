@@ -3,19 +3,15 @@
 //! Sending a refused write again would usually have the same result. So the next plan learns the
 //! cause, and can report it or choose another step.
 
-use std::time::Duration;
-
 use belay_adapters::cluster::{
     ErrorClass, RequestError, ScaledObject, TemplatesUnknown, WriteScope,
 };
 use belay_api::limits::{ITEM_MESSAGE, clip};
 use belay_connect::error_chain;
 use belay_engine::{
-    migration::RefusedJob,
-    observed::{FailedWrite, PauseRefused, RefusalCause},
+    observed::{FailedWrite, RefusalCause, Write},
     plan::{Intent, RecordKind, Step, refuse_saved_status},
 };
-use tokio::time::Instant;
 
 use super::steps::{pause_write, step_id};
 use crate::{key::Key, operator::Operator};
@@ -30,65 +26,65 @@ impl Operator {
         step: &Step,
         cause: RefusalCause,
     ) -> bool {
-        match (step, cause) {
-            (Step::Apply(intent), cause) => {
-                self.memory
-                    .with(key, |state| state.record_refused_apply(intent, cause, self.clock.now()));
+        let write = match (step, &cause) {
+            (Step::Apply(intent), _) => Write::Apply(Box::new(intent.clone())),
+            (Step::WriteJob(write), RefusalCause::Denied { .. }) => {
+                Write::Job(write.job().to_owned())
             }
+            // To a plan, this is the same as templates that cannot be listed.
             (
                 Step::CreateAnalysisRun(_),
                 RefusalCause::Denied { message } | RefusalCause::Failed { message },
             ) => {
-                let cause = TemplatesUnknown { message, is_not_installed: false };
+                let cause = TemplatesUnknown { message: message.clone(), is_not_installed: false };
                 self.record_analysis_error(key, cause);
+                self.queue.enqueue(key);
+                return true;
             }
-            (Step::WriteJob(write), RefusalCause::Denied { message }) => {
-                let job = write.job().to_owned();
-                let refused = Box::new(RefusedJob { job, message, at: self.clock.now() });
-                self.memory.with(key, |state| state.refused_job = Some(refused));
-            }
-            (_, cause) => {
-                let Some(write) = pause_write(step) else { return false };
+            _ => {
                 // Without a workload there is no plan that could use the cause.
-                if scope.workload.is_none() {
-                    return false;
-                }
-                let refused = PauseRefused {
-                    scaled_object: write.scaled_object.to_owned(),
-                    is_drop: write.ends_pause,
-                    // `record_refused_pause` sets the count.
-                    times: 0,
-                    at: self.clock.now(),
-                    cause,
-                };
-                self.memory.with(key, |state| state.record_refused_pause(refused));
+                let pause = pause_write(step).filter(|_| scope.workload.is_some());
+                let Some(pause) = pause else { return false };
+                let scaled_object = pause.scaled_object.to_owned();
+                Write::Pause { scaled_object, is_drop: pause.ends_pause }
             }
-        }
+        };
 
+        self.memory.with(key, |state| state.record_failure(write, cause, self.clock.now()));
         self.queue.enqueue(key);
         true
     }
 
-    /// Remembers a failure that the next plan does not learn of, so that the target stalls if it
+    /// Remembers a failure that the next plan does not learn of, so that the status shows it if it
     /// goes on. Pauses and AnalysisRuns have their own ways to report theirs.
-    pub(super) fn remember_failure(&self, key: &Key, step: &Step, error: &RequestError) {
+    pub(super) fn remember_failed_step(&self, key: &Key, step: &Step, error: &RequestError) {
         if pause_write(step).is_some() || matches!(step, Step::CreateAnalysisRun(_)) {
             return;
         }
-        let is_denied = match error.class() {
-            ErrorClass::Denied | ErrorClass::Invalid => true,
-            ErrorClass::Transient | ErrorClass::Throttled { .. } | ErrorClass::Bug => false,
-            ErrorClass::Conflict | ErrorClass::Gone => return,
-        };
 
-        let failure = FailedWrite { error: clip(&error_chain(error), ITEM_MESSAGE), is_denied };
-        let timeout = Duration::from_secs(self.settings.timings.write_timeout.as_secs());
-        let is_due = self.memory.with(key, |state| {
-            state.record_failed_step(step_id(step), failure, timeout, Instant::now())
-        });
-        if is_due {
+        let shown = self.failed_step(key, step);
+        self.remember_failure(key, step_id(step), error);
+        if self.failed_step(key, step) != shown {
             self.queue.enqueue(key);
         }
+    }
+
+    /// Remembers why a write has failed, unless it only met an object that has changed or gone.
+    pub(super) fn remember_failure(&self, key: &Key, write: Write, error: &RequestError) {
+        if let Some(cause) = failure_cause(error) {
+            self.memory.with(key, |state| state.record_failure(write, cause, self.clock.now()));
+        }
+    }
+
+    pub(super) fn forget_failures(&self, key: &Key, is_over: impl Fn(&Write) -> bool) {
+        self.memory.if_present(key, |state| state.failing_writes.forget(is_over));
+    }
+
+    /// What the status must say about this step, if it keeps failing.
+    pub(super) fn failed_step(&self, key: &Key, step: &Step) -> Option<FailedWrite> {
+        self.memory.if_present(key, |state| {
+            state.failing_writes.failed_step(&step_id(step), &self.settings.timings)
+        })?
     }
 
     /// Returns a refusal if the administrator's rules do not allow one of the intent's images.
@@ -157,12 +153,19 @@ impl Operator {
 
 /// Returns the refusal that the next plan must know about, or `None` if a plain retry is enough.
 pub(super) fn refusal_cause(error: &RequestError) -> Option<RefusalCause> {
+    // The API server has said when to try again, so the plan need not decide that.
+    let is_throttled = matches!(error.class(), ErrorClass::Throttled { .. });
+    if is_throttled { None } else { failure_cause(error) }
+}
+
+fn failure_cause(error: &RequestError) -> Option<RefusalCause> {
     let message = clip(&error_chain(error), ITEM_MESSAGE);
     match error.class() {
         ErrorClass::Denied | ErrorClass::Invalid => Some(RefusalCause::Denied { message }),
-        // For the steps that `remember_refusal` handles, the plan decides when to try again. An
-        // answer that cannot be read has denied nothing, and the write may even be stored.
-        ErrorClass::Transient | ErrorClass::Bug => Some(RefusalCause::Failed { message }),
-        ErrorClass::Conflict | ErrorClass::Throttled { .. } | ErrorClass::Gone => None,
+        // An answer that cannot be read has denied nothing, and the write may even be stored.
+        ErrorClass::Transient | ErrorClass::Throttled { .. } | ErrorClass::Bug => {
+            Some(RefusalCause::Failed { message })
+        }
+        ErrorClass::Conflict | ErrorClass::Gone => None,
     }
 }

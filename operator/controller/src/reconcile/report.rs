@@ -9,7 +9,7 @@ use belay_api::{
 };
 use belay_engine::{
     notes::has_note,
-    observed::{PipelineFacts, WorkloadFacts},
+    observed::{PipelineFacts, WorkloadFacts, Write},
     plan::{Plan, PlannedEvent, StatusMessages, Step},
 };
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -17,12 +17,8 @@ use kube::Resource;
 use tokio::time::Instant;
 
 use super::{
-    act::write_scope,
-    observe::Observation,
-    outcome::ReconcileOutcome,
-    retry::Retry,
-    stalls::stall_events,
-    steps::{TARGET_WRITE, step_id},
+    act::write_scope, observe::Observation, outcome::ReconcileOutcome, retry::Retry,
+    stalls::stall_events, steps::TARGET_WRITE,
 };
 use crate::{
     key::{Key, NamespacedName},
@@ -36,7 +32,7 @@ use crate::{
 const MAX_STATUS_DELAY: Duration = Duration::from_secs(10);
 
 impl Operator {
-    /// Stalls the target if the plan's step has been failing for too long. Returns whether the step
+    /// Writes a status that says so, if the plan's step keeps failing. Returns whether the step
     /// must wait for the next reconcile. It does not wait for a status that cannot be written.
     pub(super) async fn report_failing_step(
         &self,
@@ -47,23 +43,19 @@ impl Operator {
         let Some(step) = &plan.step else {
             // A plan without a status only waits for a lookup, and the step may follow again.
             if plan.status.is_some() {
-                self.memory.if_present(key, |state| state.failing_step = None);
+                self.forget_failures(key, |write| matches!(write, Write::Step { .. }));
             }
             return false;
         };
 
-        let failure = self.memory.if_present(key, |state| {
-            let failing = state.failing_step.as_ref()?;
-            failing.overdue.clone().filter(|_| failing.id == step_id(step))
-        });
-        let Some(failure) = failure.flatten() else { return false };
+        let Some(failure) = self.failed_step(key, step) else { return false };
         let stored = snapshot.stored_status();
-        let stalled = plan.stalled_by(&failure, stored, self.clock.now());
-        let Some(Plan { status: Some(status), events, messages, .. }) = stalled else {
+        let reporting = plan.report_failure(&failure, stored, self.clock.now());
+        let Some(Plan { status: Some(status), events, messages, .. }) = reporting else {
             return false;
         };
         if stored == Some(&*status) {
-            self.memory.with(key, |state| state.is_status_unwritten = false);
+            self.forget_failures(key, |write| *write == Write::Status);
             return false;
         }
 
@@ -192,7 +184,7 @@ impl Operator {
             // next reconcile does not take them for new ones.
             self.memory.with(key, |state| {
                 state.reset_backoff();
-                state.is_status_unwritten = false;
+                state.failing_writes.forget(|write| *write == Write::Status);
                 state.last_events = events;
             });
             return ReconcileOutcome::Nothing;
@@ -230,7 +222,7 @@ impl Operator {
                 let was_altered = written.status.as_ref() != Some(status);
                 self.memory.with(key, |state| {
                     state.record_answered_write();
-                    state.is_status_unwritten = false;
+                    state.failing_writes.forget(|write| *write == Write::Status);
                     // This write's precondition shows that no earlier one was stored.
                     state.unanswered_status = None;
                     state.altered_status =
@@ -250,9 +242,7 @@ impl Operator {
                 if may_be_stored {
                     self.memory.with(key, |state| state.unanswered_status = Some(Box::new(write)));
                 }
-                if !matches!(error.class(), ErrorClass::Conflict | ErrorClass::Gone) {
-                    self.memory.with(key, |state| state.is_status_unwritten = true);
-                }
+                self.remember_failure(key, Write::Status, &error);
                 self.retry_write(key, TARGET_WRITE, object, &error, Retry::Backoff)
             }
         }

@@ -2,11 +2,12 @@
 
 use belay_adapters::cluster::WriteScope;
 use belay_engine::{
+    observed::Write,
     plan::{PauseIntent, Precondition, RecordKind, Step},
     workload::WorkloadKind,
 };
 
-use crate::{memory::StepId, stores::Kind};
+use crate::stores::Kind;
 
 /// The label in metrics of a write to a ReleaseTarget.
 pub(super) const TARGET_WRITE: &str = "target";
@@ -123,8 +124,8 @@ pub(super) fn step_name(step: &Step) -> &'static str {
     }
 }
 
-pub(super) fn step_id(step: &Step) -> StepId {
-    StepId { label: step_name(step), object: object_name(step).to_owned() }
+pub(super) fn step_id(step: &Step) -> Write {
+    Write::Step { label: step_name(step), object: object_name(step).to_owned() }
 }
 
 /// Identifies the object of a step in the log.

@@ -3,6 +3,7 @@
 //! Each fact has the time at which it was read. A failed read is `Unknown`, never "absent". Nothing
 //! here may hold a secret, because users attach a saved [`Observed`] to bug reports.
 
+mod failing_writes;
 mod neighbours;
 mod refused;
 mod scaler;
@@ -15,6 +16,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    failing_writes::{FailingWrites, Write},
     neighbours::{Accuracy, Neighbours, Registries, ReleaseLimit},
     refused::{FailedWrite, PauseRefused, RefusalCause, RefusedApply},
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},

@@ -1,13 +1,9 @@
-//! The operator's memory of refused writes. A restart loses it, which costs one more try.
-
-use std::mem;
+//! What a plan learns about the writes that keep failing.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    intent::Intent,
-    selection::MAX_FALLBACKS,
     settings::Timings,
     support::{backoff, time},
 };
@@ -35,7 +31,7 @@ pub struct RefusedApply {
     pub times: u32,
     /// The workload's generation at the time. The refusal does not apply to another generation.
     pub generation: i64,
-    /// Since when the apply has been failing without a denial.
+    /// Since when the apply has been failing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_since: Option<Timestamp>,
     pub at: Timestamp,
@@ -43,69 +39,6 @@ pub struct RefusedApply {
 }
 
 impl RefusedApply {
-    /// Builds the record of a refusal, and counts how often in a row the apply was refused in this
-    /// way. `last` is the previous refusal. `denied` lists the updates that admission has denied,
-    /// latest first, and is brought up to date.
-    pub fn record(
-        last: Option<&Self>,
-        denied: &mut Vec<Self>,
-        intent: &Intent,
-        cause: RefusalCause,
-        at: Timestamp,
-    ) -> Self {
-        let is_same_apply = |old: &&Self| {
-            old.release == intent.release
-                && old.attempt == intent.attempt
-                && old.rollback_uid == intent.rollback_uid
-        };
-        let mut of_same_apply = last.into_iter().chain(denied.iter()).filter(is_same_apply);
-        let earlier =
-            of_same_apply.find(|old| mem::discriminant(&old.cause) == mem::discriminant(&cause));
-
-        let first_failure = last.filter(is_same_apply).and_then(|old| old.failing_since);
-        let failing_since = match cause {
-            RefusalCause::Failed { .. } => first_failure.or(Some(at)),
-            // Each retry is unforced at first, so conflicts may alternate with the failures.
-            RefusalCause::Conflict { .. } => first_failure,
-            RefusalCause::Denied { .. } => None,
-        };
-
-        let refused = Self {
-            release: intent.release.clone(),
-            attempt: intent.attempt,
-            rollback_uid: intent.rollback_uid.clone(),
-            is_dry_run: intent.is_dry_run(),
-            times: earlier.map_or(0, |old| old.times).saturating_add(1),
-            generation: intent.generation,
-            failing_since,
-            at,
-            cause,
-        };
-
-        // The plan passes over the updates that admission has denied, and tries lower versions.
-        denied.retain(|old| old.release != refused.release);
-        let is_update = refused.attempt.is_none();
-        if is_update && matches!(refused.cause, RefusalCause::Denied { .. }) {
-            // With the new entry, the list has room for the chosen version and all its fallbacks.
-            denied.truncate(MAX_FALLBACKS);
-            denied.insert(0, refused.clone());
-        }
-        refused
-    }
-
-    /// Whether an accepted dry run shows that this refusal is over.
-    pub fn is_ended_by_dry_run(&self) -> bool {
-        match self.cause {
-            // A Rollback sends no dry run, so that one was about another image.
-            _ if self.attempt.is_some() => false,
-            // The plan forces the apply only if it knows of the conflict.
-            RefusalCause::Conflict { .. } => false,
-            RefusalCause::Denied { .. } => true,
-            // An API server that cannot store anything still accepts dry runs.
-            RefusalCause::Failed { .. } => self.is_dry_run,
-        }
-    }
-
     /// When the target stalls, if the apply keeps failing.
     pub(crate) fn stall_time(&self, timings: &Timings) -> Timestamp {
         time::after(self.failing_since.unwrap_or(self.at), timings.write_timeout)
@@ -138,6 +71,8 @@ pub struct FailedWrite {
     /// Names the write, and quotes the API server.
     pub error: String,
     pub is_denied: bool,
+    /// Whether the step has failed for long enough to stall the target.
+    pub is_overdue: bool,
 }
 
 /// Why a write was refused.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use belay_api::{NamedValue as _, Release, Rollback, annotations::AnnotationKey, target::Gate};
 use belay_engine::{
     Timestamp,
-    observed::{DryRun, Fact, ImageAnswer, Observed, RefusalCause, RefusedApply, TargetRecord},
+    observed::{DryRun, Fact, ImageAnswer, Observed, RefusalCause, TargetRecord, Write},
     plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
     settings::Settings,
 };
@@ -193,12 +193,11 @@ impl World {
     pub(crate) fn forget_memory(&mut self) {
         self.observed.images.clear();
         self.observed.digest_checks.clear();
-        self.observed.refused_apply = None;
+        self.forget_refusals();
         self.observed.pause_refused = None;
         self.observed.scaler = None;
         self.observed.automation.migration.answer = None;
         self.observed.automation.dry_runs.clear();
-        self.observed.automation.denied_updates.clear();
         self.watches_pods = false;
     }
 
@@ -335,20 +334,20 @@ impl World {
             return true;
         };
 
-        let last = self.observed.refused_apply.as_ref();
-        let denied = &mut self.observed.automation.denied_updates;
-        self.observed.refused_apply =
-            Some(RefusedApply::record(last, denied, intent, cause, at(self.now)));
+        self.failing_writes.record(Write::Apply(Box::new(intent.clone())), cause, at(self.now));
+        self.failing_writes.show_applies(&mut self.observed);
         false
+    }
+
+    pub(crate) fn forget_refusals(&mut self) {
+        self.failing_writes.forget(|_| true);
+        self.failing_writes.show_applies(&mut self.observed);
     }
 
     pub(crate) fn dry_run(&mut self, intent: &Intent) {
         if self.is_accepted(intent) {
-            self.observed.refused_apply.take_if(|refused| refused.is_ended_by_dry_run());
-            self.observed
-                .automation
-                .denied_updates
-                .retain(|denied| denied.release != intent.release);
+            self.failing_writes.forget_after_dry_run(intent);
+            self.failing_writes.show_applies(&mut self.observed);
             let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
             self.observed.automation.dry_runs.insert(self.name().to_owned(), dry_run.into());
         }
@@ -385,8 +384,7 @@ impl World {
         self.deployment.release = Some(intent.release.clone());
         self.deployment.release_by = [US.to_owned()].into();
         self.deployment.released_at = self.now;
-        self.observed.refused_apply = None;
-        self.observed.automation.denied_updates.clear();
+        self.forget_refusals();
         self.by_person = None;
         self.touch(true);
         true

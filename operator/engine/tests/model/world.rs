@@ -12,8 +12,8 @@ use belay_engine::{
     annotations::{ContainerName, LiveContainer},
     group::Peer,
     observed::{
-        Automation, Fact, FieldOwner, Limitations, Neighbours, Observed, RefusalCause,
-        SourceAnswer, TargetRecord,
+        Automation, Fact, FailingWrites, FieldOwner, Limitations, Neighbours, Observed,
+        RefusalCause, SourceAnswer, TargetRecord,
     },
     selection::{ListedVersion, Pin, Shortlist, SourceQuery, TagFilter, Versions},
     settings::{Settings, Timings},
@@ -141,6 +141,8 @@ pub(crate) struct World {
     pub(crate) mirrors: bool,
     /// Errors to return for the next applies.
     pub(crate) trouble: Vec<RefusalCause>,
+    /// The operator's memory of refused applies.
+    pub(crate) failing_writes: FailingWrites,
     pub(crate) source_is_down: bool,
     pub(crate) registry_is_down: bool,
     /// Whether the last plan asked the operator to watch pods.
@@ -234,6 +236,7 @@ impl World {
             moved: BTreeSet::new(),
             mirrors: false,
             trouble: Vec::new(),
+            failing_writes: FailingWrites::default(),
             source_is_down: false,
             registry_is_down: false,
             watches_pods: false,

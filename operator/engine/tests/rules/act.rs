@@ -4,9 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
-    observed::{
-        DryRun, Fact, ImageAnswer, RefusalCause, RefusedApply, TargetRecord, WorkloadFacts,
-    },
+    observed::{DryRun, Fact, ImageAnswer, RefusalCause, TargetRecord, WorkloadFacts, Write},
     plan::{IntendedImage, Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -58,13 +56,10 @@ impl Case {
         match lookup {
             Lookup::DryRun { target, intent } => {
                 if self.is_accepted(intent) {
-                    self.observed
-                        .automation
-                        .denied_updates
-                        .retain(|old| old.release != intent.release);
                     let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
                     self.observed.automation.dry_runs.insert(target.clone(), dry_run.into());
-                    self.observed.refused_apply.take_if(|refused| refused.is_ended_by_dry_run());
+                    self.failing_writes.forget_after_dry_run(intent);
+                    self.failing_writes.show_applies(&mut self.observed);
                 }
                 true
             }
@@ -317,11 +312,14 @@ impl Case {
             return true;
         };
 
-        let last = self.observed.refused_apply.as_ref();
-        let denied = &mut self.observed.automation.denied_updates;
-        self.observed.refused_apply =
-            Some(RefusedApply::record(last, denied, intent, cause, at(self.now)));
+        self.failing_writes.record(Write::Apply(Box::new(intent.clone())), cause, at(self.now));
+        self.failing_writes.show_applies(&mut self.observed);
         false
+    }
+
+    pub(crate) fn forget_refusals(&mut self) {
+        self.failing_writes.forget(|_| true);
+        self.failing_writes.show_applies(&mut self.observed);
     }
 
     /// Models server-side apply for the images and their annotations.
@@ -332,8 +330,7 @@ impl Case {
             return;
         }
 
-        self.observed.refused_apply = None;
-        self.observed.automation.denied_updates.clear();
+        self.forget_refusals();
         for intended in &intent.images {
             let containers = &mut self.workload().containers;
             let container = containers.iter_mut().find(|live| live.live.name == intended.container);

@@ -22,8 +22,8 @@ use belay_engine::{
     annotations::LiveContainer,
     judge::{ProgressingFacts, RolloutFacts},
     observed::{
-        Automation, ContainerState, Fact, FieldOwner, ImageAnswer, Limitations, Neighbours,
-        Observed, SourceAnswer, WorkloadFacts,
+        Automation, ContainerState, Fact, FailingWrites, FieldOwner, ImageAnswer, Limitations,
+        Neighbours, Observed, SourceAnswer, WorkloadFacts,
     },
     selection::{ListedVersion, Versions},
     settings::{Settings, Timings},
@@ -81,6 +81,8 @@ pub(crate) struct Case {
     pub(crate) registry: BTreeMap<String, ImageAnswer>,
     /// Errors to return for applies, before any other check.
     pub(crate) refusals: Vec<belay_engine::observed::RefusalCause>,
+    /// The operator's memory of refused applies.
+    pub(crate) failing_writes: FailingWrites,
     /// The images that admission denies.
     pub(crate) unsigned: BTreeSet<String>,
     /// A counter that gives objects their uids and resource versions.
@@ -200,6 +202,7 @@ impl Case {
             fate: Fate::Succeeds,
             registry: BTreeMap::new(),
             refusals: Vec::new(),
+            failing_writes: FailingWrites::default(),
             unsigned: BTreeSet::new(),
             version: 1,
             event_reasons: BTreeSet::new(),

@@ -93,7 +93,9 @@ fn an_automatic_rollback_outlasts_the_trouble(
     assert_eq!(case.reason("Progressing").as_deref(), Some("Idle"));
 
     for _ in 0..15 {
-        case.observed.refused_apply.take_if(|_| restarts);
+        if restarts {
+            case.forget_refusals();
+        }
         events.extend(news(&mut case, 60));
     }
     assert!((8..=12).contains(&(99 - case.refusals.len())), "{}", case.refusals.len());
@@ -255,12 +257,12 @@ fn a_step_that_keeps_failing_gets_a_status_that_then_rests(
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.reconcile();
-    let failure = FailedWrite { error: "exceeded quota".to_owned(), is_denied };
+    let failure = FailedWrite { error: "exceeded quota".to_owned(), is_denied, is_overdue: true };
     let stall = |case: &mut Case| {
         let plan = case.plan();
         assert!(matches!(plan.step, Some(Step::CreateRelease(_))), "{plan:?}");
         let now = at(case.now);
-        *plan.stalled_by(&failure, Some(case.status()), now).unwrap().status.unwrap()
+        *plan.report_failure(&failure, Some(case.status()), now).unwrap().status.unwrap()
     };
 
     let status = stall(&mut case);
@@ -273,4 +275,22 @@ fn a_step_that_keeps_failing_gets_a_status_that_then_rests(
     assert_eq!(stall(&mut case), status);
     case.work(600);
     assert_eq!((case.live(), case.stalled()), (image("1.1.0"), None));
+}
+
+#[test]
+fn a_target_is_not_ready_while_its_step_fails_for_less_than_a_minute() {
+    let mut case = Case::new();
+    let ready = case.status().clone();
+    case.publish("v1.1.0");
+    case.reconcile();
+    let error = "exceeded quota".to_owned();
+    let failure = FailedWrite { error, is_denied: true, is_overdue: false };
+
+    let plan = case.plan().report_failure(&failure, Some(&ready), at(case.now)).unwrap();
+    *case.status() = *plan.status.unwrap();
+    assert_eq!((case.reason("Ready").as_deref(), case.stalled()), (Some("Progressing"), None));
+    assert!(case.message("Ready").ends_with("exceeded quota"));
+
+    let now = at(case.now);
+    assert_eq!(case.plan().report_failure(&failure, Some(case.status()), now), None);
 }

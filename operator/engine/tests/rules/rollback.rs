@@ -442,7 +442,7 @@ fn an_apply_whose_answer_was_lost_is_found_again() {
         case.reconcile();
     }
     case.observed.images.clear();
-    case.observed.refused_apply = None;
+    case.forget_refusals();
     let steps = case.work(200);
     assert!(!writes_workload(&steps));
     assert_eq!(case.outcome(OWN), "DeploymentSucceeded");

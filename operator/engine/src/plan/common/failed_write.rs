@@ -1,4 +1,4 @@
-//! Stalls a target whose step keeps failing.
+//! Reports a step that keeps failing, and finally stalls its target.
 //!
 //! Only a plan without a step has its status written. So if a quota refused every new Release, the
 //! target would say for ever that it is up to date.
@@ -6,8 +6,8 @@
 use belay_api::{
     NamedValue as _,
     conditions::{
-        ConditionStatus::{False, True},
-        TargetCondition, carry_transition_times, find,
+        ConditionStatus::{False, True, Unknown},
+        TargetCondition, carry_transition_times, find, find_true,
     },
     reasons::TargetReadyReason,
     target::{Note, TargetState, TargetStatus},
@@ -17,9 +17,9 @@ use jiff::Timestamp;
 use crate::{
     observed::FailedWrite,
     plan::{
-        Plan, StatusMessages,
+        Plan,
         common::{denial, objects::put_condition},
-        findings::Stall,
+        findings::{Progress, Stall},
     },
     support::time::whole_second,
 };
@@ -34,14 +34,15 @@ const NOTES_OF_A_STALL: [Note; 5] = [
 ];
 
 impl Plan {
-    /// The plan that writes the stall in place of this plan's step. `None` without a status.
-    pub fn stalled_by(
+    /// The plan that reports the failure in place of this plan's step. Returns `None` without a
+    /// status, or if there is nothing to correct in the stored one yet.
+    pub fn report_failure(
         &self,
         failure: &FailedWrite,
         stored: Option<&TargetStatus>,
         now: Timestamp,
     ) -> Option<Self> {
-        let FailedWrite { error, is_denied } = failure;
+        let FailedWrite { error, is_denied, is_overdue } = failure;
         let (stall, message) = if *is_denied {
             let message = format!("a write is refused, and Belay keeps trying: {error}");
             (Stall::WriteRefused, message)
@@ -50,14 +51,27 @@ impl Plan {
         };
 
         let now = whole_second(now);
+        let stored = stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
         let mut status = self.status.clone()?;
+        let mut messages = self.messages.clone();
         let conditions = &mut status.conditions;
-        let ready = TargetState::from(TargetReadyReason::Stalled);
-        put_condition(conditions, ready, False, &message, now);
-        put_condition(conditions, TargetState::from(stall.reason()), True, &message, now);
+        if *is_overdue {
+            let ready = TargetState::from(TargetReadyReason::Stalled);
+            put_condition(conditions, ready, False, &message, now);
+            put_condition(conditions, TargetState::from(stall.reason()), True, &message, now);
+            messages.stall = Some(message.into());
+        } else if find_true(stored, "Ready").is_some() && find(conditions, "Stalled").is_none() {
+            // Most failures are over within seconds, and should wake nobody. But the target must
+            // not seem to be up to date meanwhile.
+            let ready = TargetState::from(TargetReadyReason::Progressing);
+            put_condition(conditions, ready, Unknown, &message, now);
+            let progressing = TargetState::from(Progress::ApplyFailed.reason());
+            put_condition(conditions, progressing, True, &message, now);
+        } else {
+            return None;
+        }
 
         // The step has ended the plan early, so a note that is missing need not be over.
-        let stored = stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
         for old in stored {
             let is_note = old.type_.parse::<TargetCondition>().is_err();
             if is_note && find(conditions, &old.type_).is_none() {
@@ -67,7 +81,6 @@ impl Plan {
         conditions.retain(|kept| NOTES_OF_A_STALL.iter().all(|note| kept.type_ != note.as_str()));
         carry_transition_times(conditions, stored);
 
-        let messages = StatusMessages { stall: Some(message.into()), ..self.messages.clone() };
         Some(Self { status: Some(status), messages, ..Self::default() })
     }
 }
