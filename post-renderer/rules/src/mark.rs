@@ -109,6 +109,7 @@ impl WorkloadUpgrade<'_> {
                 helm_wrote: self.last_helm_write,
                 atomic: self.is_atomic,
                 unknown_revisions: self.restorable_images.is_none(),
+                unrepaired_since: self.unrepaired_since(),
             },
         })
     }
@@ -134,6 +135,17 @@ impl WorkloadUpgrade<'_> {
         let live = container.live?;
         let is_accident = container.is_owned_by_helm && earlier.may_write_unrequested(live);
         is_accident.then_some(&earlier.start)
+    }
+
+    /// When the first upgrade began whose accident is still in place. It may have overwritten an
+    /// update that landed after its start, and that no mark lists.
+    fn unrepaired_since(&self) -> Option<Timestamp> {
+        let earlier =
+            self.containers.iter().find_map(|container| self.unrepaired_upgrade(container))?;
+        // What Helm has written after the end of that upgrade is a person's rollback.
+        let until = self.earlier_mark.as_ref()?.until;
+        let was_running = self.last_helm_write.is_some_and(|written| written <= until);
+        earlier.unrepaired_since.or(was_running.then_some(earlier.time))
     }
 
     /// The latest time at which Helm can still be running this upgrade.
@@ -240,6 +252,28 @@ mod tests {
                 mark.ran_at_start("till:2") && mark.may_write_unrequested("till:1"),
                 "{mark:?}"
             );
+        }
+    }
+
+    /// The first upgrade begins at 0, and may run until 900.
+    #[rstest]
+    #[case::during_the_upgrade(900, Some(Timestamp::UNIX_EPOCH))]
+    #[case::a_later_rollback(901, None)]
+    fn queued_upgrades_carry_the_start_of_the_one_that_is_not_repaired(
+        #[case] written: i64,
+        #[case] expected: Option<Timestamp>,
+    ) {
+        let mut mark = upgrade(PRESERVED, &["till:1"]).build_mark();
+
+        for now in [1_000, 3_000] {
+            let queued = WorkloadUpgrade {
+                earlier_mark: mark.clone(),
+                last_helm_write: Timestamp::from_second(written + (now - 1_000)).ok(),
+                now: Timestamp::from_second(now).unwrap(),
+                ..upgrade(CHOSEN, &["till:2"])
+            };
+            mark = queued.build_mark();
+            assert_eq!(mark.as_ref().unwrap().start.unrepaired_since, expected);
         }
     }
 

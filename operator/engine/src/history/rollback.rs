@@ -4,7 +4,7 @@ use belay_api::{
     NamedValue as _, Rollback,
     conditions::{RollbackCondition, find, find_true},
     reasons::InProgressReason,
-    rollback::{InitiatorType, RollbackStatus},
+    rollback::InitiatorType,
     target::Note,
 };
 
@@ -34,18 +34,73 @@ pub fn has_started(rollback: &Rollback) -> bool {
     rollback.status.as_ref().is_some_and(|status| status.start_time.is_some())
 }
 
-pub fn has_ended(rollback: &Rollback) -> bool {
-    rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal)
-}
-
 pub fn attempts(rollback: &Rollback) -> Option<i32> {
     rollback.status.as_ref()?.attempt_count
 }
 
+/// The state of a Rollback. `words` are those with which the API server has refused its write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RollbackPhase<'a> {
+    /// It has no destination yet.
+    Queued,
+    /// It writes its image, or waits for the verdict. With `keeps_trying`, a denied or failed write
+    /// does not end it.
+    UnderWay {
+        keeps_trying: bool,
+    },
+    /// It is refused, and waits for its next attempt.
+    Refused {
+        words: &'a str,
+    },
+    /// It is refused, or has replaced a Rollback that was, and its next attempt is due.
+    Retrying {
+        words: &'a str,
+    },
+    Ended,
+}
+
+impl<'a> RollbackPhase<'a> {
+    pub fn of(rollback: &'a Rollback) -> Self {
+        let Some(status) = &rollback.status else { return Self::Queued };
+        if status.is_terminal() {
+            return Self::Ended;
+        }
+
+        // The note has no message until the API server has refused a write.
+        let note = find_true(&status.conditions, Note::KeepsTrying.as_str());
+        let words = note.map(|note| note.message.as_str()).filter(|words| !words.is_empty());
+        match (words, progress_reason(rollback)) {
+            (
+                Some(words),
+                Some(InProgressReason::AttemptDenied | InProgressReason::AttemptFailed),
+            ) => Self::Refused { words },
+            (Some(words), _) => Self::Retrying { words },
+            (None, _) if status.start_time.is_none() => Self::Queued,
+            (None, _) => Self::UnderWay { keeps_trying: is_system(rollback) || note.is_some() },
+        }
+    }
+
+    /// Whether a denied or failed write does not end the Rollback. That is so for an automatic one,
+    /// for a person's in a group, and for one that has replaced any of these.
+    pub fn keeps_trying(self) -> bool {
+        match self {
+            Self::UnderWay { keeps_trying } => keeps_trying,
+            Self::Refused { .. } | Self::Retrying { .. } => true,
+            Self::Queued | Self::Ended => false,
+        }
+    }
+}
+
+pub fn has_ended(rollback: &Rollback) -> bool {
+    RollbackPhase::of(rollback) == RollbackPhase::Ended
+}
+
 /// The API server's words, if it does not accept the Rollback's write and Belay keeps trying.
 pub fn refusal(rollback: &Rollback) -> Option<&str> {
-    let status = rollback.status.as_ref().filter(|status| !status.is_terminal())?;
-    Some(&find_true(&status.conditions, Note::KeepsTrying.as_str())?.message)
+    match RollbackPhase::of(rollback) {
+        RollbackPhase::Refused { words } | RollbackPhase::Retrying { words } => Some(words),
+        RollbackPhase::Queued | RollbackPhase::UnderWay { .. } | RollbackPhase::Ended => None,
+    }
 }
 
 /// Whether it has a [`refusal`]. Nothing waits for such a Rollback, because it may never arrive.
@@ -55,27 +110,13 @@ pub fn is_refused(rollback: &Rollback) -> bool {
 
 /// Whether it has not ended, and is not refused.
 pub fn is_under_way(rollback: &Rollback) -> bool {
-    !has_ended(rollback) && !is_refused(rollback)
-}
-
-/// Whether a denied or failed write does not end it. That is so for an automatic Rollback, and for
-/// a person's that has replaced a refused one.
-pub(crate) fn keeps_trying(rollback: &Rollback) -> bool {
-    is_system(rollback) || is_refused(rollback)
+    matches!(RollbackPhase::of(rollback), RollbackPhase::Queued | RollbackPhase::UnderWay { .. })
 }
 
 /// The reason of its condition `InProgress`.
 pub fn progress_reason(rollback: &Rollback) -> Option<InProgressReason> {
     let conditions = &rollback.status.as_ref()?.conditions;
     find(conditions, RollbackCondition::InProgress.as_str())?.reason.parse().ok()
-}
-
-/// Whether it is refused, and its last attempt is over.
-pub(crate) fn awaits_next_attempt(rollback: &Rollback) -> bool {
-    matches!(
-        progress_reason(rollback),
-        Some(InProgressReason::AttemptDenied | InProgressReason::AttemptFailed)
-    )
 }
 
 /// The name of the Release that its spec asks for. Without one, Belay chooses.

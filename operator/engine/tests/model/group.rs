@@ -114,6 +114,24 @@ fn a_good_release_reaches_the_cron_job_last(#[values(false, searches(true))] is_
     assert!(group.members.iter().all(|member| ready(member) == "Ready"));
 }
 
+#[test]
+fn a_persons_rollback_that_is_denied_keeps_trying_until_the_group_is_one_again() {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+
+    group.members[JOBS].unsigned.insert(image("1.0.0"));
+    group.members[JOBS].request_rollback("back", String::new(), false);
+    group.work(300).unwrap();
+    assert_eq!(group.versions(), ["1.0.0", "1.1.0", "1.0.0"]);
+    let stall = condition(&group.members[JOBS], "Stalled");
+    assert!(stall.ends_with("keeps trying: it is unsigned"), "{stall}");
+
+    group.members[JOBS].unsigned.clear();
+    group.work(300).unwrap();
+    assert_eq!(group.versions(), ["1.0.0"; 3]);
+}
+
 #[rstest]
 #[case::no_image(None, "jobs cannot take v1.1.0 yet: the registry does not have")]
 #[case::held(Some(("hold", "true")), "jobs is held")]

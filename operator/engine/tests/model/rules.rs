@@ -9,7 +9,7 @@ use belay_api::{
     target::TargetStatus,
 };
 use belay_engine::{
-    history::{is_group_rollback, is_refused, was_crashing},
+    history::{RollbackPhase, is_group_rollback, was_crashing},
     plan::{ApplyReason, Intent, Plan, Step},
     stored::blocked::Block,
     workload::WorkloadKind,
@@ -363,7 +363,7 @@ impl World {
     ) -> Result<(), String> {
         let is_system = old.spec.initiated_by.type_ == InitiatorType::System;
         let is_follower = is_group_rollback(old);
-        let keeps_trying = is_system || is_refused(old);
+        let keeps_trying = is_system || RollbackPhase::of(old).keeps_trying();
         let none = RollbackStatus::default();
         let old = old.status.as_ref().unwrap_or(&none);
         if old.is_terminal() && new != old {

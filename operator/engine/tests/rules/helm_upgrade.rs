@@ -6,7 +6,7 @@ use rstest::rstest;
 
 use crate::{
     act::applies,
-    case::{Case, DAY, HOUR, at, digest, image, name_of},
+    case::{Case, DAY, Fate, HOUR, at, digest, image, name_of},
 };
 
 use self::Event::{Accept, Helm, Replace, Strip, Update, Upgrade, Wait};
@@ -35,6 +35,7 @@ fn mark(case: &mut Case, flags: &str, accepted: Option<&str>) {
         helm_wrote: case.workload().helm_wrote,
         atomic: flags == "--atomic",
         unknown_revisions: !is_known,
+        unrepaired_since: None,
     };
     let mark = UpgradeMark {
         images: is_known.then(|| image("1.0.0")).into_iter().collect(),
@@ -189,6 +190,91 @@ fn a_mark_restores_no_blocked_version() {
 
     play(&mut case, &[Helm("1.1.0"), Wait(HOUR)]);
     assert_eq!(case.live(), image("1.0.0"));
+}
+
+/// 1.2.0 has failed and still runs, because of `on-failure: stop` or because its way back is denied.
+fn failed_in_place(why: &str) -> Case {
+    let mut case = Case::moved(120, Some(60));
+    if why == "stop" {
+        case.annotate(AnnotationKey::OnFailure, "stop");
+    } else {
+        case.unsigned.insert(image("1.1.0"));
+    }
+    case.fate = Fate::Hangs;
+    case.publish("v1.2.0");
+    case.work(if why == "timed out" { HOUR } else { 700 });
+    assert_eq!(case.live(), image("1.2.0"));
+    case
+}
+
+/// The chart has 1.0.0, and `restored` is in the revision that Helm returns to.
+#[rstest]
+#[case::with_stop("stop", "1.0.0", "1.2.0")]
+#[case::with_stop_to_the_previous_version("stop", "1.1.0", "1.2.0")]
+#[case::during_a_refusal("refused", "1.0.0", "1.1.0")]
+#[case::to_the_rollbacks_destination("refused", "1.1.0", "1.1.0")]
+#[case::after_the_rollbacks_timeout("timed out", "1.0.0", "1.1.0")]
+fn undoing_an_upgrade_does_not_end_a_failure_on_an_old_image(
+    #[case] why: &str,
+    #[case] restored: &'static str,
+    #[case] expected: &str,
+) {
+    let mut case = failed_in_place(why);
+    play(&mut case, &[Upgrade("unknown revisions"), Helm("1.2.0"), Helm(restored), Wait(700)]);
+    assert_eq!(case.stalled().is_none(), case.live() == image("1.1.0"), "{}", case.live());
+
+    case.unsigned.clear();
+    case.fate = if why == "stop" { Fate::Hangs } else { Fate::Succeeds };
+    for seconds in [400, DAY] {
+        case.work(seconds);
+        assert_eq!((case.live(), case.stalled().is_some()), (image(expected), why == "stop"));
+    }
+}
+
+#[rstest]
+fn a_fix_still_deploys_after_such_an_undo(#[values("stop", "refused", "timed out")] why: &str) {
+    let mut case = failed_in_place(why);
+    play(&mut case, &[Upgrade("--atomic"), Helm("1.2.0"), Helm("1.0.0"), Wait(700)]);
+
+    case.fate = Fate::Succeeds;
+    play(&mut case, &[Update("1.2.1"), Wait(HOUR)]);
+    assert_eq!((case.live(), case.stalled()), (image("1.2.1"), None));
+}
+
+#[test]
+fn an_update_that_one_upgrade_has_overwritten_survives_the_next() {
+    let mut case = Case::moved(120, Some(60));
+    let first_start = at(case.now);
+    play(&mut case, &[Upgrade("--atomic"), Update("1.2.0")]);
+
+    // The operator sees neither Helm's write nor the next mark before both have happened.
+    case.write("helm", false, &image("1.1.0"));
+    case.wait(5);
+    mark(&mut case, "--atomic", None);
+    let mut queued =
+        UpgradeMark::parse(&case.workload().annotations["belay.dev/helm-upgrade"]).unwrap();
+    queued.start.unrepaired_since = Some(first_start);
+    case.annotate(AnnotationKey::HelmUpgrade, &queued.to_annotation());
+
+    case.work(HOUR);
+    assert_eq!((case.live(), case.status().blocked.len()), (image("1.2.0"), 0));
+}
+
+#[rstest]
+#[case::the_accepted_image("2.0.0", None)]
+#[case::another_image("3.0.0", Some("ChangedByPerson"))]
+fn an_accepted_image_counts_without_managed_fields(
+    #[case] written: &str,
+    #[case] stall: Option<&str>,
+) {
+    let mut case = Case::moved(120, Some(60));
+    play(&mut case, &[Accept("2.0.0")]);
+    case.write("helm", false, &image(written));
+    case.workload().containers[0].owners.clear();
+    case.workload().annotation_owners.clear();
+
+    case.work(DAY);
+    assert_eq!((case.live(), case.stalled().as_deref()), (image(written), stall));
 }
 
 /// A rollback has ended the loan of 1.1.0, and Helm now owns that image. `events` came before.

@@ -13,7 +13,7 @@ use rstest::rstest;
 
 use crate::{
     act::{applies, writes_workload},
-    case::{Case, Fate, HOUR, at, image},
+    case::{Case, Fate, HOUR, at, image, name_of},
     keda,
     news::{brief, news},
     pause,
@@ -223,6 +223,43 @@ fn a_persons_rollback_replaces_it_sends_at_once_and_keeps_trying() {
     case.unsigned.clear();
     case.work(200);
     assert_eq!((case.outcome("again"), case.stalled()), ("DeploymentSucceeded".into(), None));
+}
+
+#[rstest]
+#[case::before_it_counts_as_refused(failed())]
+#[case::during_a_refusal(denied())]
+fn its_successor_keeps_trying_in_its_place(#[case] cause: RefusalCause) {
+    let mut case = failing();
+    case.refusals = vec![cause; 99];
+    case.work(DEADLINE + 5);
+    let automatic = rollback_name(&case.rollbacks()[0]).to_owned();
+
+    case.request_rollback(OWN, &name_of("v1.0.0"), User);
+    case.work(300);
+    assert_eq!(case.outcome(&automatic), "DeploymentSuperseded");
+    assert_eq!(
+        (case.outcome(OWN), case.stalled()),
+        ("Pending".into(), Some("RollbackFailed".into()))
+    );
+
+    case.refusals.clear();
+    case.work(200);
+    assert_eq!((case.outcome(OWN), case.live()), ("DeploymentSucceeded".into(), image("1.0.0")));
+}
+
+#[test]
+fn a_rollback_without_a_destination_does_not_replace_it() {
+    let (mut case, automatic) = refused();
+    case.request_rollback(OWN, "web-mistyped", User);
+    case.work(10);
+    assert_eq!(
+        (case.outcome(OWN), case.outcome(&automatic)),
+        ("Rejected".into(), "Pending".into())
+    );
+
+    case.unsigned.clear();
+    case.work(200);
+    assert_eq!(case.outcome(&automatic), "DeploymentSucceeded");
 }
 
 /// `answers` are those to one try, the last one first.

@@ -9,8 +9,8 @@ use super::{NotifiedTarget, clip_cause};
 use crate::{
     advice::failure_sentence,
     history::{
-        excuse, from_release_name, has_ended, is_group_rollback, is_refused, is_system, name,
-        refusal, tag, to_release_name,
+        attempts, excuse, from_release_name, has_ended, is_group_rollback, is_refused, is_system,
+        name, refusal, tag, to_release_name,
     },
     notification::{Event, EventKind},
 };
@@ -29,8 +29,8 @@ impl NotifiedTarget<'_> {
         let from = from_release_name(after).map(|name| self.version_or_name(name));
         let to = to_release_name(after).map(|name| self.version_or_name(name));
         if let Some(words) = refusal(after) {
-            // A person's Rollback is refused only if it has replaced one, which has been announced.
-            let is_news = is_system(after) && !is_refused(before);
+            // Without an attempt, it has inherited the refusal of one that has been announced.
+            let is_news = !is_refused(before) && attempts(after).is_some();
             return is_news.then(|| Event {
                 reason: SucceededReason::DeploymentFailed.as_str().to_owned(),
                 cause: clip_cause(&format!("Belay keeps trying: {words}")),

@@ -6,6 +6,7 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{
+    Release,
     annotations::AnnotationKey,
     reasons::BlockedReason,
     target::{EventReason, WaitReason},
@@ -13,13 +14,13 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Decision, Reapply, Rule, baseline, decide_to_write,
+    Decision, Reapply, Rule, baseline, decide_to_write, denied,
     meaning::{ForeignChange, Meaning, Method},
 };
 use crate::{
     advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE},
     annotations::is_kubectl,
-    history::{has_failed, is_known_to_fail, tag},
+    history::{has_failed, is_known_to_fail, is_same, tag},
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
         rollback,
@@ -87,7 +88,6 @@ fn repair<'a>(
     findings: &mut Findings,
 ) -> Rule<'a, ChangeOutcome<'a>> {
     let ForeignChange { replaced, manager, .. } = change;
-    let release = replaced.release;
     if target.runs_bare_tag() {
         // The tool has written the fixed tag without a digest. Accepting that lets the rule in
         // `bare_tag` run, which chooses the digest to write.
@@ -96,14 +96,20 @@ fn repair<'a>(
         return Continue(if is_due { ChangeOutcome::Accepted } else { ChangeOutcome::Contested });
     }
 
-    // Only an update tries a failed version again. And writing a bare tag back would let the nodes
-    // choose the image.
-    if is_known_to_fail(release)
-        || target.is_blocked(release)
-        || rollback::has_group_left(target, release)
-        || target.has_bare_tag(release)
-    {
+    let Some(release) = release_to_return_to(target, replaced, is_certain) else {
         return accept(target, change, findings);
+    };
+    if !is_same(release, replaced.release) {
+        // The other members of a group follow a block that says where the target has gone.
+        if let Some(block) = target.block_of_run(replaced.release, replaced.activation.ordinal) {
+            let step =
+                target.block_down_to(replaced.release, block.ordinal, tag(release), block.reason);
+            decide_to_write(step)?;
+        }
+        // Admission may deny this Release for good, and that must not keep a fix away.
+        if denied::awaits_retry(target, release, findings) {
+            return Continue(ChangeOutcome::Accepted);
+        }
     }
 
     findings.set_wanted_release(release);
@@ -136,6 +142,28 @@ fn repair<'a>(
     // After an undone upgrade or a second accident, `release` is not the one that ran last.
     let reason = if target.is_last_active(release) { Reapply::Repair } else { Reapply::Restore };
     Break(Decision::Apply(reason, release))
+}
+
+/// The Release that should run again after an accident, or `None` if the live image stays.
+fn release_to_return_to<'a>(
+    target: &Target<'a>,
+    replaced: &Replaced<'a>,
+    is_certain: bool,
+) -> Option<&'a Release> {
+    let release = replaced.release;
+    // Writing a bare tag back would let the nodes choose the image.
+    if target.has_bare_tag(release) {
+        return None;
+    }
+
+    let is_unwanted = is_known_to_fail(release)
+        || target.is_blocked(release)
+        || rollback::has_group_left(target, release);
+    if !is_unwanted {
+        return Some(release);
+    }
+    // Whoever replaces such a version has most likely meant to, unless the accident is certain.
+    if is_certain { rollback::release_after_accident(target, replaced) } else { None }
 }
 
 /// Blocks the version that somebody has rolled back from, and accepts the new image.

@@ -6,9 +6,11 @@
 //! The members of a group must choose alike, but each knows only its own denials. So they follow
 //! the member that has gone furthest down.
 
+use belay_api::Release;
 use jiff::Timestamp;
 
 use crate::{
+    history::name,
     plan::{findings::Findings, group, target_view::Target},
     selection::{Candidate, Selected, Selection},
 };
@@ -55,7 +57,7 @@ fn first_to_try(
         .unwrap_or(0);
 
     for (position, version) in versions.iter().enumerate() {
-        match retry_time(target, version.candidate()) {
+        match retry_time(target, &target.release_name(&version.candidate().tag)) {
             // Admission has denied it, and its retry is not due yet.
             Some(retry) if target.now < retry => findings.wake(retry),
             // Another member has passed over it.
@@ -69,15 +71,29 @@ fn first_to_try(
 /// Keeps showing that the API server has refused a candidate, although this plan does not try it
 /// again.
 pub(super) fn keep_refusal(target: &Target<'_>, candidate: &Candidate, findings: &mut Findings) {
-    if let Some((stall, message)) = target.refusal_stall(&target.release_name(&candidate.tag)) {
+    show_refusal(target, &target.release_name(&candidate.tag), findings);
+}
+
+/// Whether admission has denied a Release, and its retry is not due yet. The target then stalls.
+pub(super) fn awaits_retry(
+    target: &Target<'_>,
+    release: &Release,
+    findings: &mut Findings,
+) -> bool {
+    let Some(retry) = retry_time(target, name(release)) else { return false };
+    show_refusal(target, name(release), findings);
+    !findings.is_due_or_wake(retry, target.now)
+}
+
+fn show_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
+    if let Some((stall, message)) = target.refusal_stall(release) {
         findings.stall(stall, message);
     }
 }
 
-/// When a candidate is tried again, if admission has denied it.
-fn retry_time(target: &Target<'_>, candidate: &Candidate) -> Option<Timestamp> {
-    let name = target.release_name(&candidate.tag);
-    let denied =
-        target.observed.automation.denied_updates.iter().find(|denied| denied.release == name)?;
+/// When the Release of this name is tried again, if admission has denied it.
+fn retry_time(target: &Target<'_>, release: &str) -> Option<Timestamp> {
+    let mut denied_updates = target.observed.automation.denied_updates.iter();
+    let denied = denied_updates.find(|denied| denied.release == release)?;
     Some(denied.retry_time(&target.operator.timings))
 }

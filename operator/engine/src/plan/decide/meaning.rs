@@ -64,6 +64,15 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     if target.history.has_pending_rollback() {
         return None;
     }
+    interpret_image(target)
+}
+
+/// Whether it is certain that nobody has meant to write the live image.
+pub(super) fn is_certain_accident(target: &Target<'_>) -> bool {
+    matches!(interpret_image(target), Some(Meaning::Accident { is_certain: true, .. }))
+}
+
+fn interpret_image<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     let Some(replaced) = target.replaced_by_other() else {
         return came_with_workload(target).then_some(Meaning::NewWorkload);
     };
@@ -95,11 +104,13 @@ pub(super) fn interpret<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     };
 
     // If a person and a tool both own an image, the person's write counts. An image without an
-    // owner counts as a person's too.
+    // owner counts as a person's too, unless it is the one that `belay` has let Helm write.
     Some(if let Some(person) = owners.iter().copied().find(|owner| !is_tool(owner)) {
         interpret_person(target, replaced, &person.manager)
     } else if let Some(tool) = owners.first() {
         interpret_tool(target, replaced, &tool.manager)
+    } else if is_wanted {
+        interpret_tool(target, replaced, BORROWER)
     } else {
         interpret_person(target, replaced, UNKNOWN_MANAGER)
     })

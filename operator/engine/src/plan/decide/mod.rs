@@ -30,7 +30,7 @@ use super::{
     Rollout, Step,
     deploy::Choice,
     findings::{Findings, Stall, gitops_message},
-    rollback::{self, Action, failure},
+    rollback::{self, Action, Questions, failure},
     source::rebuild,
     target_view::Target,
 };
@@ -160,7 +160,11 @@ fn carry_out_rollback<'a>(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Rule<'a> {
-    match rollback::carry_out(target, rollout, advance::ready_update, findings) {
+    let questions = Questions {
+        ready_update: advance::ready_update,
+        is_accident: meaning::is_certain_accident,
+    };
+    match rollback::carry_out(target, rollout, questions, findings) {
         Some(Action::Write(step)) => Break(Decision::Write(step)),
         Some(Action::AwaitLookup) => Break(Decision::AwaitLookup),
         Some(Action::Attempt { rollback, to }) => Break(Decision::RollBack { rollback, to }),

@@ -11,7 +11,7 @@ use belay_api::{
 use super::status::{MAX_ATTEMPTS, RollbackEnd};
 use crate::{
     advice::RESTORE_ROLES,
-    history::{attempts, created, is_refused, is_system, keeps_trying, tag},
+    history::{RollbackPhase, attempts, created, is_refused, is_system, tag},
     plan::{
         IntendedImage, Lookup, StageOutcome,
         common::{apply_obstacle::ApplyObstacle, denial},
@@ -97,8 +97,9 @@ pub(crate) fn fail(
     findings: &mut Findings,
 ) -> StageOutcome {
     let RollbackAttempt { rollback, number } = attempt;
+    let keeps_trying = RollbackPhase::of(rollback).keeps_trying();
     let keep_trying = |reason, words: &str| {
-        StageOutcome::Write(target.history.report_refusal(rollback, reason, words))
+        StageOutcome::Write(target.history.keep_trying(rollback, reason, words))
     };
 
     let end = match obstacle {
@@ -113,14 +114,14 @@ pub(crate) fn fail(
             if denial::is_from_rbac(&message) {
                 message = format!("{message}; {}", RESTORE_ROLES.template());
             }
-            if keeps_trying(rollback) {
+            if keeps_trying {
                 return keep_trying(InProgressReason::AttemptDenied, &message);
             }
             RollbackEnd::failed(message)
         }
         ApplyObstacle::Failed { message, .. } => {
             // The first failures wake nobody, because most are over within seconds.
-            if is_refused(rollback) || (keeps_trying(rollback) && number >= MAX_ATTEMPTS) {
+            if is_refused(rollback) || (keeps_trying && number >= MAX_ATTEMPTS) {
                 return keep_trying(InProgressReason::AttemptFailed, &message);
             }
             if let Some(status) = &rollback.status

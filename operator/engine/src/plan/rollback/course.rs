@@ -19,8 +19,8 @@ use super::{
 };
 use crate::{
     history::{
-        attempts, awaits_next_attempt, from_release_name, has_started, is_group_rollback,
-        is_proven, is_refused, is_system, last_activation, named_destination, succeeded_time, tag,
+        RollbackPhase, attempts, from_release_name, has_started, is_group_rollback, is_proven,
+        is_refused, is_system, last_activation, named_destination, succeeded_time, tag,
         to_release_name, verdict,
     },
     judge::RolloutState,
@@ -49,37 +49,49 @@ pub(crate) enum Action<'a> {
     },
 }
 
-/// Finds the tag of a newer version that has passed every gate, which only `decide` can tell.
-type ReadyUpdate = fn(&Target<'_>) -> Option<String>;
+/// What a Rollback must know, and only `decide` can tell.
+#[derive(Clone, Copy)]
+pub(crate) struct Questions {
+    /// The tag of a newer version that has passed every gate.
+    pub(crate) ready_update: fn(&Target<'_>) -> Option<String>,
+    /// Whether it is certain that nobody has meant to write the live image.
+    pub(crate) is_accident: fn(&Target<'_>) -> bool,
+}
 
 /// Advances one Rollback. A user's Rollback pre-empts an automatic or a refused one; otherwise they
 /// run in order.
 pub(crate) fn carry_out<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
-    ready_update: ReadyUpdate,
+    questions: Questions,
     findings: &mut Findings,
 ) -> Option<Action<'a>> {
     let history = &target.history;
     // This comes first, so that a person's Rollback inherits nothing from one that is outdated.
     for rollback in history.pending_rollbacks() {
-        if let Some(end) = refused::end_if_image_changed(target, rollback) {
+        if let Some(end) = refused::end_if_image_changed(target, questions, rollback) {
             return Some(Action::Write(history.end_rollback(rollback, &end, findings)));
         }
     }
-    if let Some(step) = refused::replace(target, findings) {
-        return Some(Action::Write(step));
-    }
 
-    // A Rollback that has started is finished before another begins.
-    let started = history.pending_rollbacks().find(|rollback| has_started(rollback));
-    let rollback = started.or_else(|| history.pending_rollbacks().next())?;
+    let rollback = match refused::Succession::find(target) {
+        Some(succession) if has_started(succession.successor) => {
+            return Some(Action::Write(succession.hand_over(target, findings)));
+        }
+        // If the successor is rejected at its start, the other Rollback goes on.
+        Some(succession) => succession.successor,
+        None => {
+            // A Rollback that has started is finished before another begins.
+            let started = history.pending_rollbacks().find(|rollback| has_started(rollback));
+            started.or_else(|| history.pending_rollbacks().next())?
+        }
+    };
     if target.workload.rollout.desired_replicas != 0 {
         findings.watch_pods();
     }
 
     let next = match rollback.status.as_ref().and_then(|status| status.start_time.as_ref()) {
-        Some(started) => follow(target, rollout, ready_update, rollback, started.0, findings),
+        Some(started) => follow(target, rollout, questions, rollback, started.0, findings),
         None => start(target, rollback, findings),
     };
     next.unwrap_or_else(|end| Some(Action::Write(history.end_rollback(rollback, &end, findings))))
@@ -162,7 +174,7 @@ fn go_to<'a>(
 fn follow<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
-    ready_update: ReadyUpdate,
+    questions: Questions,
     rollback: &'a Rollback,
     started: Timestamp,
     findings: &mut Findings,
@@ -189,7 +201,7 @@ fn follow<'a>(
         timeout = time::after_signed(timeout, target.workload.rollout.planned_waits());
     }
     if is_at_destination
-        && let Some(end) = end_before_verdict(target, rollout, ready_update, to, timeout, findings)
+        && let Some(end) = end_before_verdict(target, rollout, questions, to, timeout, findings)
     {
         return Err(end);
     }
@@ -237,7 +249,10 @@ fn follow<'a>(
             target.owner_name()
         )));
     }
-    if awaits_next_attempt(rollback) {
+    if let Some(step) = refused::keep_trying_in_group(target, rollback) {
+        return Ok(Some(Action::Write(step)));
+    }
+    if matches!(RollbackPhase::of(rollback), RollbackPhase::Refused { .. }) {
         return Ok(refused::await_next_attempt(target, rollback, findings).map(Action::Write));
     }
     Ok(Some(match block_left_versions(target, rollback, to) {
@@ -265,7 +280,7 @@ fn end_by_verdict(target: &Target<'_>, rollout: &Rollout, to: &Release) -> Optio
 fn end_before_verdict(
     target: &Target<'_>,
     rollout: &Rollout,
-    ready_update: ReadyUpdate,
+    questions: Questions,
     to: &Release,
     timeout: Timestamp,
     findings: &mut Findings,
@@ -273,7 +288,7 @@ fn end_before_verdict(
     // The destination's pods fail too. If a newer version is ready, it need not wait for the
     // timeout.
     if let Some(pod) = target.failing_pod() {
-        let next = ready_update(target)?;
+        let next = (questions.ready_update)(target)?;
         return Some(RollbackEnd::failed(format!("{pod}; {next} does not wait for it")));
     }
 

@@ -7,10 +7,12 @@
 //! | `course` | Where does a Rollback go, what is its next step, and has it ended? | `decide` |
 //! | `crashing` | Which destination should be the last choice? | `decide` |
 //! | `refused` | What follows if the API server does not accept the write? | `decide` |
+//! | `accident` | Where to, if an accident has replaced a version that Belay does not want? | `decide` |
 //! | `attempt` | Which images does an attempt write, and what follows if it fails? | `prepare` |
 //!
 //! `status` builds every write to a Rollback. Pipelines use `status` and `policy` too.
 
+mod accident;
 pub(super) mod attempt;
 mod course;
 mod crashing;
@@ -22,6 +24,7 @@ pub(super) mod status;
 pub(super) mod way_back;
 
 pub(super) use self::{
-    course::{Action, carry_out},
+    accident::release_after_accident,
+    course::{Action, Questions, carry_out},
     group::{follow_group, has_group_left, take_over_block},
 };

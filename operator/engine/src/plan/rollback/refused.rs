@@ -2,16 +2,17 @@
 //!
 //! A webhook may be down for minutes, and nobody is awake to roll back again. So an automatic
 //! Rollback keeps trying until its timeout. That takes long enough for people to step in, and the
-//! Rollback must neither stand in their way nor undo their fix afterwards.
+//! Rollback must neither stand in their way nor undo their fix afterwards. But it gives way only to
+//! what takes its place: a Rollback that has a destination, or an image that somebody has meant.
 
 use belay_api::{Release, Rollback, reasons::InProgressReason, target::WaitReason};
 
-use super::status::RollbackEnd;
+use super::{course::Questions, status::RollbackEnd};
 use crate::{
     history::{
-        attempts, awaits_next_attempt, end_time, from_release_name, is_refused, is_same, is_system,
-        is_written_by_other, keeps_trying, last_activation, refusal, rollback_name, tag,
-        to_release_name,
+        RollbackPhase, attempts, end_time, from_release_name, has_started, is_refused, is_same,
+        is_system, is_written_by_other, last_activation, name, progress_reason, refusal,
+        rollback_name, tag, to_release_name,
     },
     plan::{
         Step,
@@ -21,33 +22,66 @@ use crate::{
     stored::run_causes::Began,
 };
 
-/// Ends an automatic or a refused Rollback in favour of a person's.
-pub(super) fn replace(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
-    let history = &target.history;
-    let replaced = history
-        .pending_rollbacks()
-        .find(|rollback| is_system(rollback) || awaits_next_attempt(rollback))?;
-    let successor = history.pending_rollbacks().find(|rollback| {
-        !is_system(rollback) && rollback_name(rollback) != rollback_name(replaced)
-    })?;
-
-    // A person who tries too early must not put an end to the attempts. This is stored first, so
-    // that a crash cannot do that either.
-    if let Some(words) = refusal(replaced)
-        && !is_refused(successor)
-    {
-        return Some(history.report_refusal(successor, InProgressReason::Queued, words));
-    }
-    let end = RollbackEnd::superseded(format!("pre-empted by {}", rollback_name(successor)));
-    Some(history.end_rollback(replaced, &end, findings))
+/// A person's Rollback that is to replace an automatic or a refused one.
+pub(super) struct Succession<'a> {
+    replaced: &'a Rollback,
+    pub(super) successor: &'a Rollback,
 }
 
-/// Ends a Rollback that keeps trying, if the image has changed before it could write its own.
+impl<'a> Succession<'a> {
+    pub(super) fn find(target: &Target<'a>) -> Option<Self> {
+        let history = &target.history;
+        let replaced = history.pending_rollbacks().find(|rollback| {
+            is_system(rollback)
+                || matches!(RollbackPhase::of(rollback), RollbackPhase::Refused { .. })
+        })?;
+        let successor = history.pending_rollbacks().find(|rollback| {
+            !is_system(rollback) && rollback_name(rollback) != rollback_name(replaced)
+        })?;
+        Some(Self { replaced, successor })
+    }
+
+    /// Ends the replaced Rollback. The successor must have started, so that it has a destination.
+    pub(super) fn hand_over(&self, target: &Target<'_>, findings: &mut Findings) -> Step {
+        let Self { replaced, successor } = *self;
+
+        // A person who tries too early must not put an end to the attempts. This is stored first,
+        // so that a crash cannot do that either.
+        let has_inherited = RollbackPhase::of(successor).keeps_trying()
+            && (is_refused(successor) || !is_refused(replaced));
+        if !has_inherited {
+            let reason = progress_reason(successor).unwrap_or(InProgressReason::Queued);
+            let words = refusal(replaced).unwrap_or_default();
+            return target.history.keep_trying(successor, reason, words);
+        }
+
+        let end = RollbackEnd::superseded(format!("pre-empted by {}", rollback_name(successor)));
+        target.history.end_rollback(replaced, &end, findings)
+    }
+}
+
+/// Lets a person's Rollback in a group keep trying. The other members follow its block, which
+/// precedes its write, so the group would stay split if one denial ended the Rollback.
+pub(super) fn keep_trying_in_group(target: &Target<'_>, rollback: &Rollback) -> Option<Step> {
+    if target.peers.is_empty() || RollbackPhase::of(rollback).keeps_trying() {
+        return None;
+    }
+    Some(target.history.keep_trying(rollback, progress_reason(rollback)?, ""))
+}
+
+/// Ends a Rollback that keeps trying, if the image has changed before it could write its own. An
+/// image that nobody has meant is no fix, so the Rollback goes on and replaces it.
 pub(super) fn end_if_image_changed(
     target: &Target<'_>,
+    questions: Questions,
     rollback: &Rollback,
 ) -> Option<RollbackEnd> {
-    if !keeps_trying(rollback) || !has_image_changed(target, rollback) {
+    let keeps_trying = is_system(rollback) || RollbackPhase::of(rollback).keeps_trying();
+    if !keeps_trying || !has_image_changed(target, rollback) {
+        return None;
+    }
+    let is_at_destination = target.active.map(name) == to_release_name(rollback);
+    if has_started(rollback) && !is_at_destination && (questions.is_accident)(target) {
         return None;
     }
 
@@ -62,7 +96,10 @@ fn has_image_changed(target: &Target<'_>, rollback: &Rollback) -> bool {
     let Some(left) = left_release(target, rollback) else { return false };
     let started = rollback.status.as_ref().and_then(|status| status.start_time.as_ref());
     let last_change = target.last_active().and_then(last_activation).and_then(end_time);
-    if history.is_active(left) || last_change < started.map(|started| started.0) {
+    // Times are whole seconds. A person's Rollback may answer a change of the same second.
+    let started = started.map(|started| started.0);
+    let is_earlier = last_change < started || (last_change == started && !is_system(rollback));
+    if history.is_active(left) || is_earlier {
         return false;
     }
 

@@ -130,10 +130,14 @@ impl<'a> Target<'a> {
             return Some(replaced);
         }
 
-        // The mark says nothing about any other Release that began before the upgrade.
+        // The mark says nothing about any other Release that began before the upgrade, except for
+        // an update that an earlier upgrade has overwritten, and that still awaits its repair.
         let run = last_activation(replaced)?;
         if run.start_time.0 < start.time {
-            return None;
+            let is_unrepaired =
+                start.unrepaired_since.is_some_and(|since| run.start_time.0 >= since)
+                    && self.history.is_begun_by_belay(replaced, run);
+            return is_unrepaired.then_some(replaced);
         }
 
         // `replaced` began after the upgrade did. It is the upgrade's own doing if a person has
@@ -240,8 +244,12 @@ impl<'a> Target<'a> {
         let is_repeated = self.has_accepted_run_ended(mark)
             && replaced
                 .is_some_and(|replaced| !has_image(replaced, |image| mark.ran_at_start(image)));
-        let is_accepted =
-            !is_repeated && self.has_written_during(mark, |image| mark.accepts(image));
+        // Once `managedFields` were cleared, they record no write but a server-side apply.
+        let is_unrecorded = self.settings.containers.iter().any(|container| {
+            self.owners(container).is_empty() && mark.accepts(self.live_image_of(container))
+        });
+        let is_accepted = !is_repeated
+            && (is_unrecorded || self.has_written_during(mark, |image| mark.accepts(image)));
         if !is_accepted {
             // The image is still wanted if it is the one that undoing the upgrade should leave.
             let kept = self.kept_by_upgrade(replaced?)?;

@@ -369,8 +369,8 @@ named_values! {
         /// On an AutomatedRollbackPolicy: it leaves people an hour to undo a change of the pod
         /// template, and then rolls back.
         PolicyWaits = "PolicyWaits",
-        /// On a Rollback: the API server does not accept its write, and Belay keeps trying until
-        /// the timeout. The message quotes the server.
+        /// On a Rollback: if the API server does not accept its write, Belay keeps trying until the
+        /// timeout. The message quotes the server, and is empty until a write has been refused.
         KeepsTrying = "KeepsTrying",
     }
 }

@@ -59,6 +59,10 @@ pub struct UpgradeStart {
     /// Whether Helm's revisions could not be read, so that a rollback may restore any older image.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unknown_revisions: bool,
+    /// When an earlier upgrade began, if that one has put the live image back by accident, and the
+    /// operator has not repaired that yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unrepaired_since: Option<Timestamp>,
 }
 
 impl UpgradeMark {
