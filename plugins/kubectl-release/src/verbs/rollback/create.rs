@@ -1,8 +1,8 @@
 //! Creates the Rollback. Its name derives from both Releases, so a second user's request collides
 //! with the first and joins it.
 
-use belay_api::{GROUP, Rollback, VERSION, rollback::RollbackStatus, target::Note};
-use belay_engine::notes::has_note;
+use belay_api::{GROUP, Rollback, VERSION};
+use belay_engine::history::is_under_way;
 use kube::api::DynamicObject;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use super::args::RollbackArgs;
 use crate::{
     Error, Session,
     cli::change::DryRun,
-    facts::{history::DEFAULT_REASON, plan::RollbackPreview},
+    facts::{history::DEFAULT_REASON, plan::RollbackPreview, snapshot::Object},
     read::api::api_resource,
     verbs::{change::post_params, identity, target::TargetRef},
 };
@@ -85,17 +85,14 @@ async fn join_existing(
     let Some(rollback) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
     let object = json!(rollback);
 
-    let status = object.get("status").and_then(|status| RollbackStatus::deserialize(status).ok());
-    let is_over_or_refused = |status: &RollbackStatus| {
-        status.is_terminal() || has_note(&status.conditions, Note::KeepsTrying)
-    };
-    if status.as_ref().is_some_and(is_over_or_refused) {
+    let rollback = Object::<Rollback>::parse(rollback)?.value;
+    if !is_under_way(&rollback) {
         return Ok(None);
     }
 
     // A Rollback need not name its destination. The status has the one that the operator chose.
     let named = object.pointer("/spec/toReleaseRef/name").and_then(Value::as_str);
-    let resolved = status.and_then(|status| status.to_release_ref.map(|to| to.name));
+    let resolved = rollback.status.and_then(|status| status.to_release_ref.map(|to| to.name));
     if resolved.as_deref().or(named) != Some(plan.to.as_str()) {
         return Ok(None);
     }
