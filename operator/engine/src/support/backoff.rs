@@ -6,8 +6,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::time;
 
-/// The delay after so many `failures` in a row. It is `first` after the first, and doubles with each
-/// further one, up to `longest`. No count can make it overflow.
+/// The delay after so many `failures` in a row. It is `first` after the first, and doubles with
+/// each further one, up to `longest`. No count can make it overflow.
 pub fn delay(first: Duration, failures: impl TryInto<i64>, longest: Duration) -> Duration {
     let failures = failures.try_into().unwrap_or(i64::MAX);
     let doublings = u32::try_from(failures.max(1) - 1).unwrap_or(u32::MAX);

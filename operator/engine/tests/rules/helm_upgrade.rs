@@ -192,7 +192,7 @@ fn a_mark_restores_no_blocked_version() {
     assert_eq!(case.live(), image("1.0.0"));
 }
 
-/// 1.2.0 has failed and still runs, because of `on-failure: stop` or because its way back is denied.
+/// 1.2.0 has failed and still runs, because of `on-failure: stop` or a denied way back.
 fn failed_in_place(why: &str) -> Case {
     let mut case = Case::moved(120, Some(60));
     if why == "stop" {

@@ -7,7 +7,7 @@
 //! | `course` | Where does a Rollback go, what is its next step, and has it ended? | `decide` |
 //! | `crashing` | Which destination should be the last choice? | `decide` |
 //! | `refused` | What follows if the API server does not accept the write? | `decide` |
-//! | `accident` | Where to, if an accident has replaced a version that Belay does not want? | `decide` |
+//! | `accident` | Where to, if an accident has replaced a failed version? | `decide` |
 //! | `attempt` | Which images does an attempt write, and what follows if it fails? | `prepare` |
 //!
 //! `status` builds every write to a Rollback. Pipelines use `status` and `policy` too.

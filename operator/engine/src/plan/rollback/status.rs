@@ -204,8 +204,8 @@ impl History<'_> {
         Some(write_rollback(rollback, status))
     }
 
-    /// Stores that the Rollback keeps trying. `words` are those of the API server's refusal, or empty
-    /// if there has been none.
+    /// Stores that the Rollback keeps trying. `words` are those of the API server's refusal, or
+    /// empty if there has been none.
     pub(crate) fn keep_trying(
         &self,
         rollback: &Rollback,
