@@ -5,7 +5,8 @@
 
 mod size;
 
-pub(crate) use self::size::{major_version, update_size};
+pub(crate) use self::size::major_version;
+pub use self::size::update_size;
 
 /// What the Releases of a target and its group say about one version.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -15,7 +15,7 @@ pub(crate) fn major_version(version: &Version) -> [u64; 3] {
 }
 
 /// The least strict value of `approval` that holds this update back. For a patch, that is `all`.
-pub(crate) fn update_size(next: &Rank, running: &Rank) -> Approval {
+pub fn update_size(next: &Rank, running: &Rank) -> Approval {
     match next.comparable_versions(running) {
         Some((next, running)) if major_version(next) != major_version(running) => Approval::Major,
         Some((next, running)) if next.is_same_minor_as(running) => Approval::All,

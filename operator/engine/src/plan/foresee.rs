@@ -116,6 +116,16 @@ pub fn foresee_update(
     decide::gate_after_selection(&target, &rollout, &candidate)
 }
 
+/// The gate `NotChecked`, if any update would wait there. `None` also if no prediction is possible.
+pub fn foresee_first_update(
+    observed: &Observed,
+    settings: &Settings,
+    now: Timestamp,
+) -> Option<ClosedGate> {
+    let target = Target::new(observed, settings, now).ok()?;
+    unchecked::gate(&target, &mut Findings::default())
+}
+
 /// The version that is next.
 #[derive(Debug)]
 pub struct UpdateForecast {

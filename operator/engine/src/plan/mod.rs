@@ -53,8 +53,8 @@ pub use self::{
     findings::ClosedGate,
     foresee::{
         DeployForecast, HelmForecast, RollbackForecast, UpdateForecast, foresee_block,
-        foresee_deploy, foresee_helm_deploy, foresee_next_update, foresee_rollback, foresee_update,
-        why_request_is_closed,
+        foresee_deploy, foresee_first_update, foresee_helm_deploy, foresee_next_update,
+        foresee_rollback, foresee_update, why_request_is_closed,
     },
     output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,

@@ -4,7 +4,10 @@
 //! tag then run another image, so `TAG @DIGEST` would be false for them.
 
 use belay_api::{Release, release::ContainerImage};
-use belay_engine::history::images;
+use belay_engine::{
+    history::images,
+    image::{digest_of, without_digest},
+};
 
 use super::live::shorten_digest;
 
@@ -20,8 +23,8 @@ pub enum ImageDigest<'a> {
 impl<'a> ImageDigest<'a> {
     /// The digest in `image`, or else the one that Belay has checked.
     pub fn new(image: &'a str, checked: Option<&'a str>) -> Option<Self> {
-        match image.split_once('@') {
-            Some((_, digest)) => Some(Self::Pinned(digest)),
+        match digest_of(image) {
+            Some(digest) => Some(Self::Pinned(digest)),
             None => checked.map(Self::Checked),
         }
     }
@@ -71,10 +74,6 @@ impl<'a> ImageDigest<'a> {
 
 fn describe_checked(image: &str, digest: &str) -> String {
     format!("{image} (checked as {digest}, not pinned)")
-}
-
-fn without_digest(image: &str) -> &str {
-    image.split_once('@').map_or(image, |(name, _)| name)
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix, Release,
-    annotations::{AnnotationKey, Mode},
+    annotations::{AnnotationKey, Checked, Mode},
     names::IMAGE_FIELD_MANAGER,
 };
 use belay_engine::{
-    annotations::{self, ContainerName, Source, stops_updates},
-    image::ImageRef,
+    annotations::{self, ContainerName, HELM_RELEASE_NAME, Migrator, Source, stops_updates},
+    image::{ImageRef, without_digest},
     order::Order,
     stored::held_by::HoldRecord,
     version::{TagPattern, VersionId},
@@ -145,6 +145,26 @@ impl LiveWorkload {
 
     pub fn annotation(&self, prefix: &AnnotationPrefix, annotation: AnnotationKey) -> Option<&str> {
         self.annotations.get(&prefix.key(annotation)).map(String::as_str)
+    }
+
+    /// The name of the Helm release that it belongs to.
+    pub fn helm_release(&self) -> Option<&str> {
+        self.annotations.get(HELM_RELEASE_NAME).map(String::as_str)
+    }
+
+    /// Whether both belong to one Helm release. They must be in one namespace.
+    pub fn is_in_release_with(&self, other: &Self) -> bool {
+        self.helm_release().is_some() && self.helm_release() == other.helm_release()
+    }
+
+    /// What `belay` has seen in its chart, if that has ever run.
+    pub fn checked(&self, prefix: &AnnotationPrefix) -> Option<Checked> {
+        self.annotation(prefix, AnnotationKey::Checked).map(Checked::from_annotation)
+    }
+
+    /// Who runs its migration, if its own settings say so.
+    pub fn migrator(&self, prefix: &AnnotationPrefix) -> Option<Migrator> {
+        Migrator::from_annotations(|key| self.annotation(prefix, key))
     }
 
     /// Returns the repository or registry whose releases the workload follows.
@@ -316,7 +336,7 @@ pub fn shorten_image_with_version(image: &str, version: &str) -> String {
 
 /// Returns the last path segment of an image, with its tag: `web:1.9.2`.
 pub fn shorten_image(image: &str) -> &str {
-    let image = image.split_once('@').map_or(image, |(name, _)| name);
+    let image = without_digest(image);
     image.rsplit_once('/').map_or(image, |(_, last)| last)
 }
 

@@ -1,9 +1,9 @@
 //! Reads a [`Snapshot`]: the ReleaseTarget first, then everything else concurrently.
 
-use std::{cmp::Reverse, fmt::Debug};
+use std::{cmp::Reverse, collections::BTreeSet, fmt::Debug};
 
 use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
-use belay_engine::slim::Pod;
+use belay_engine::{annotations::HELM_RELEASE_NAME, slim::Pod};
 use futures::{future::join_all, join};
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
 use kube::{
@@ -17,7 +17,7 @@ use crate::{
     Cluster,
     error::ErrorClass,
     facts::{
-        helm::{RELEASE_NAME, RELEASE_NAMESPACE},
+        helm::RELEASE_NAMESPACE,
         snapshot::{Fact, Object, Snapshot, UnknownReason, selector_of, slim::revision},
     },
 };
@@ -70,8 +70,8 @@ impl Cluster {
     /// Returns a copy of `snapshot`, followed by a snapshot of each other member of its group.
     async fn read_members(&self, snapshot: &Snapshot, asked: SnapshotParts) -> Vec<Snapshot> {
         let members = snapshot.group.iter().flat_map(|group| group.members.items());
-        let names = members.map(|member| member.target.value.name_any());
-        let names: Vec<_> = names.filter(|name| *name != snapshot.name).collect();
+        let (own, others): (Vec<_>, Vec<_>) =
+            members.partition(|member| member.target.value.name_any() == snapshot.name);
 
         let parts = SnapshotParts {
             releases: true,
@@ -80,7 +80,14 @@ impl Cluster {
             pods: asked.member_pods,
             ..SnapshotParts::default()
         };
-        let reads = names.iter().map(|name| self.read_target(&snapshot.namespace, name, parts));
+        let mut helm_releases: BTreeSet<_> =
+            own.iter().filter_map(|member| member.helm_release_name()).collect();
+        let reads = others.iter().map(|member| {
+            let is_new = member.helm_release_name().is_some_and(|name| helm_releases.insert(name));
+            let parts = SnapshotParts { helm_records: asked.helm_records && is_new, ..parts };
+            let name = member.target.value.metadata.name.as_deref().unwrap_or_default();
+            self.read_target(&snapshot.namespace, name, parts)
+        });
         let others = join_all(reads).await;
         std::iter::once(snapshot.clone()).chain(others).collect()
     }
@@ -247,7 +254,7 @@ impl Cluster {
         workload: &DynamicObject,
     ) -> Result<Vec<Secret>, UnknownReason> {
         let annotations = workload.annotations();
-        let Some(release) = annotations.get(RELEASE_NAME) else { return Ok(Vec::new()) };
+        let Some(release) = annotations.get(HELM_RELEASE_NAME) else { return Ok(Vec::new()) };
         let namespace = annotations.get(RELEASE_NAMESPACE).map_or(namespace, String::as_str);
         Ok(self.read_helm_records(namespace, release).await?)
     }

@@ -24,10 +24,10 @@ use crate::{
     Cluster,
     error::Error,
     facts::{
-        diagnosis::describe_pod_cause,
         helm::{DeclaredImage, HelmRelease},
         history::rollback_cause,
         live::LiveWorkload,
+        pod_findings::describe_pod_cause,
         serving::serving_versions,
         snapshot::{
             Fact, Fleet, ListedTarget, NamespacedName, Object, Snapshot, UnknownReason, prefix_of,

@@ -13,7 +13,6 @@ use super::{
 use crate::{
     Cluster, Error,
     facts::{
-        helm::record,
         snapshot::NamespacedName,
         values::{Installation, chart},
     },
@@ -58,22 +57,14 @@ impl Cluster {
         Installation::new(&record, chart, containers, &snapshots, prefix, &self.flags)
     }
 
-    /// Reads the deployed revision, because a failed one may have other values. If no revision is
-    /// deployed, it reads the newest.
-    pub async fn read_chart(&self, release: &str) -> Result<(Record, chart::Chart), Error> {
+    async fn read_chart(&self, release: &str) -> Result<(Record, chart::Chart), Error> {
         let namespace = &self.namespace;
         let secrets = self.read_helm_records(namespace, release).await?;
-        // The newest record comes first, and the deployed one after it if that is different.
-        let Some(secret) = secrets.last() else {
+        let Some(decoded) = chart::Chart::decode(&secrets) else {
             let message = format!("there is no Helm release {release} in namespace {namespace}");
             let hint = self.flags.helm(format!("list -n {}", quote(namespace)));
             return Err(Error::not_found(message).with_hint(hint));
         };
-
-        let unreadable = |why| Error::other(format!("read the Helm release {release}: {why}"));
-        // The record is decoded twice, because `Record` does not keep the structure of the values.
-        let record: Record = record::decode(secret).map_err(unreadable)?;
-        let chart: chart::Chart = record::decode(secret).map_err(unreadable)?;
-        Ok((record, chart))
+        decoded.map_err(|why| Error::other(format!("read the Helm release {release}: {why}")))
     }
 }

@@ -26,6 +26,7 @@ use crate::{
     Cluster,
     facts::{
         autoscaler::AtMaximum,
+        failed_mount::{FAILED_MOUNT, may_wait_for_volume},
         left_behind::{self, LeftBehind, Neighbour, histories_for, past_images, versions_differ},
         live::parse_workload,
         obstacle::is_stopped_by_migration,
@@ -42,13 +43,15 @@ impl Cluster {
         // `--annotation-prefix` says.
         let prefix_flag = None;
         let prefix = snapshot.prefix(prefix_flag);
-        let (job, pod_refusal, is_frozen) = join!(
+        let (job, pod_refusal, failed_mounts, is_frozen) = join!(
             self.read_migration_job(snapshot, &prefix),
             self.find_pod_refusal(snapshot),
+            self.list_failed_mounts(snapshot),
             self.is_frozen(&snapshot.namespace, &prefix)
         );
         snapshot.migration_job = job;
         snapshot.pod_refusal = pod_refusal;
+        snapshot.failed_mounts = failed_mounts;
         snapshot.is_frozen = is_frozen == Some(true);
     }
 
@@ -120,6 +123,17 @@ impl Cluster {
         };
         let events = self.list_as(&kind, Some(&snapshot.namespace), params, parse).await.ok()?;
         ReplicaFailure::from_events(&events)
+    }
+
+    async fn list_failed_mounts(&self, snapshot: &Snapshot) -> Vec<Event> {
+        if !snapshot.pods.items().iter().any(may_wait_for_volume) {
+            return Vec::new();
+        }
+
+        let kind = api_resource::<Event>();
+        let params = ListParams::default().fields(&format!("reason={FAILED_MOUNT}"));
+        let parse = |object: DynamicObject| object.try_parse().ok();
+        self.list_as(&kind, Some(&snapshot.namespace), params, parse).await.unwrap_or_default()
     }
 
     async fn find_autoscaler_at_maximum(&self, snapshot: &Snapshot) -> Option<AtMaximum> {

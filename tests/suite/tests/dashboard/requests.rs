@@ -105,6 +105,16 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     assert!(!is_held(&bed).await?);
     gated(&bed, "web", "v1.2.0", Gate::Approval).await?;
 
+    // The page offers no plan that would skip a hook.
+    let chart = ["meta.helm.sh/release-name=web", "belay.dev/checked=hook"];
+    kubectl(&bed, &[&["annotate", "deployment", "web"][..], &chart].concat()).await?;
+    for query in ["approve&version=v1.2.0", "deploy&version=v1.2.0"] {
+        let refused = served.get(&action(&bed, query)).await?;
+        assert_eq!(refused.status(), StatusCode::CONFLICT);
+        has(&refused.text().await?, &["would skip a hook", "helm upgrade web", "hooks=skip"])?;
+    }
+    bed.annotate("web", "hooks", json!("skip")).await?;
+
     // The plan of a rollback has sentences of its own.
     let page = served.html(&action(&bed, "rollback")).await?;
     has(&page, &["<dt>version</dt> <dd>Belay replaces 1.1.0 with 1.0.0"])?;

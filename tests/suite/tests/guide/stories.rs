@@ -38,6 +38,8 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::choices("choices", Major::Four)]
 #[case::odd_tags("odd-tags", Major::Four)]
 #[case::jobs("jobs", Major::Four)]
+#[case::skipped_job("skipped-job", Major::Four)]
+#[case::exhaustive_skipped_job_with_helm_3("skipped-job", Major::Three)]
 #[case::developer("developer", Major::Four)]
 #[case::two_clusters("two-clusters", Major::Four)]
 #[case::ways_back("ways-back", Major::Four)]

@@ -221,6 +221,15 @@ impl<'n> App<'n> {
         plugin(self.node, &self.namespace, verb).await
     }
 
+    /// Waits until the output of a verb has this text.
+    pub(crate) async fn plugin_says(&self, verb: &str, text: &str) -> Result<()> {
+        let look = || async {
+            let (_, shown) = self.plugin(verb).await?;
+            if shown.contains(text) { Ok(()) } else { Err(anyhow!(shown)) }
+        };
+        Ok(wait::until(&format!("{verb} to say {text}"), TIMEOUT, look).await?)
+    }
+
     /// Waits until the target's `Ready` has `reason`, and checks what the plugin makes of it.
     pub(crate) async fn plugin_until(&self, verb: &str, code: i32, text: &str) -> Result<()> {
         self.ready(if code == 0 { "Ready" } else { "Failed" }).await?;

@@ -249,6 +249,10 @@ async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Resu
         app.secrets().delete(app::SECRET, &DeleteParams::default()).await?;
     }
     app.release(images, scenario.fate, scenario.deadline()).await?;
+    if scenario.fate == Fate::NoVolume {
+        // Only the kubelet's Event says that.
+        app.plugin_says("why", &format!("secret \"{}\" not found", app::SECRET)).await?;
+    }
     if scenario.name == "evicted" {
         app.condition("Healthy", |healthy| healthy.reason == "Baking").await?;
         // The old pod may still be listed, and be gone a moment later.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::release::ContainerImage;
-use belay_engine::{annotations::ContainerName, workload::RESTARTED_AT};
+use belay_engine::{annotations::ContainerName, image::digest_of, workload::RESTARTED_AT};
 use serde_json::Value;
 
 use crate::facts::live::{shorten_digest, tag};
@@ -178,9 +178,8 @@ impl Field<'_> {
     /// Shows the shortest part that tells the two images apart.
     fn describe_image(&self) -> String {
         let images = [self.old, self.new].map(|image| image.as_str().unwrap_or("none"));
-        let digests = images.map(|image| {
-            image.split_once('@').map_or_else(|| tag(image), |(_, digest)| shorten_digest(digest))
-        });
+        let digests =
+            images.map(|image| digest_of(image).map_or_else(|| tag(image), shorten_digest));
         let forms = [images.map(tag), digests];
         let [old, new] =
             forms.into_iter().find(|[old, new]| old != new).unwrap_or(images.map(str::to_owned));

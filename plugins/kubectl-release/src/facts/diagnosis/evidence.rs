@@ -12,10 +12,10 @@ use belay_engine::{
 };
 use jiff::Timestamp;
 
-use super::PodFindings;
 use crate::facts::{
     live::LiveWorkload,
     obstacle::{StuckRelease, UnreadyPod},
+    pod_findings::PodFindings,
     serving::serving_versions,
     snapshot::Snapshot,
     summary::TargetSummary,

@@ -9,7 +9,6 @@
 
 mod cause;
 mod evidence;
-mod pods;
 mod remark;
 mod steps;
 
@@ -24,7 +23,6 @@ use jiff::Timestamp;
 use self::evidence::Evidence;
 pub use self::{
     cause::{Cause, CauseOrigin, Severity},
-    pods::PodFindings,
     remark::Remark,
 };
 use super::{
@@ -32,6 +30,7 @@ use super::{
     explanation::{Placeholders, collect_placeholders},
     history::rollback_cause,
     obstacle::{StuckRelease, UnreadyPod},
+    pod_findings::PodFindings,
     setup::{self, SetupProblem},
     snapshot::Snapshot,
     summary::TargetSummary,
@@ -124,22 +123,6 @@ impl Diagnosis {
     /// The problems of the setup that are known to do harm.
     pub fn setup_faults(&self) -> impl Iterator<Item = &SetupProblem> {
         self.setup_problems.iter().filter(|problem| !problem.is_guess)
-    }
-}
-
-/// Says what is wrong with the pods, if they were read.
-pub fn describe_pod_cause(
-    snapshot: &Snapshot,
-    prefix: &AnnotationPrefix,
-    now: Timestamp,
-) -> Option<String> {
-    snapshot.pods.value()?;
-    let findings = PodFindings::new(snapshot, prefix, now);
-    match (&findings.cause, &findings.troubled) {
-        (Some(cause), _) if cause.is_fault() => Some(cause.to_string()),
-        (_, Some(pod)) => Some(pod.line.log_line()),
-        (Some(cause), None) if findings.lacks_pods() => Some(cause.to_string()),
-        _ => None,
     }
 }
 

@@ -1,7 +1,10 @@
 //! The notes of a target's status. Some need a person, and some are merely good to know. Only the
 //! first kind is a warning, so that a healthy target is quiet.
 
-use belay_api::{conditions::is_true, target::Note};
+use belay_api::{
+    conditions::is_true,
+    target::{Gate, Note},
+};
 use belay_engine::advice::Explanation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -85,7 +88,10 @@ fn to_remark(evidence: &Evidence<'_>, condition: &Condition) -> Option<Remark> {
         !condition.message.is_empty() && evidence.state.message.ends_with(&condition.message);
     // The diagnosis quotes a pod that fails, with its present number of restarts.
     let is_quoted = note == Some(Note::CrashLoop) && evidence.pods.has_fault();
-    if is_shown_elsewhere || is_the_cause || is_quoted {
+    let gated = evidence.stuck_release.and_then(|stuck| stuck.gated.as_ref());
+    let is_at_gate =
+        note == Some(Note::NotChecked) && gated.is_some_and(|gated| gated.gate == Gate::NotChecked);
+    if is_shown_elsewhere || is_the_cause || is_quoted || is_at_gate {
         return None;
     }
 

@@ -21,22 +21,22 @@ use super::{
     evidence::Evidence,
 };
 use crate::facts::{
-    helm::review,
     history::previous_release,
     obstacle::selected_candidate,
     plan::running_version,
     policy_refusal::is_refused_by_policy,
-    setup::{SetupProblem, create_namespaces_first, operator_of},
+    setup::{SetupProblem, check_k3s, create_namespaces_first, operator_of},
+    skipped_hook::{SkippedHook, Update, ways_through},
     snapshot::list_operator_pods,
 };
 
-/// The step that precedes an approval if the update would skip a Helm hook.
-const UPGRADE_WITH_HELM: &str = "if the chart's hook migrates data, set the chart's tag to the \
-    new version and upgrade with --post-renderer-args=--accept-image; otherwise:";
 /// The step that precedes the rollback of an update which has not failed yet.
 const GO_BACK: &str = "to go back at once:";
 /// The same while its pods are only unready.
 const GO_BACK_IF_SLOW: &str = "if its pods usually start sooner, go back with:";
+/// The step that precedes the repetition of a Rollback.
+const ROLL_BACK_AGAIN: &str = "the last Rollback has ended without changing the image, and Belay \
+    does not try again; once nothing refuses the change, a new one works:";
 const READ_FIRST: NextStep =
     NextStep::Advice("read the log and the latest changes of the pod template");
 /// The same if no container has a log.
@@ -52,6 +52,11 @@ pub(super) fn find(
         let doctor = format!("kubectl release doctor -n {}", quote(&evidence.snapshot.namespace));
         let steps = [list_operator_pods(&outage.namespace), doctor].map(Suggestion::Kubectl);
         return Steps { next: evidence.placeholders.show_all(steps), retry: None };
+    }
+
+    // Any other step may lead to an update or an upgrade, and so to the loss of the release.
+    if let Some(problem) = check_k3s(evidence.snapshot, evidence.prefix) {
+        return Steps { next: evidence.placeholders.show_all(problem.fixes), retry: None };
     }
 
     let releases: Vec<_> = evidence.snapshot.releases.values().collect();
@@ -104,16 +109,15 @@ pub(super) fn find(
         let ordered = order_for_incident(evidence, &adviser, &steps.next);
         steps.next = evidence.placeholders.show_all(ordered);
     }
+    if can_repeat_rollback(evidence) {
+        let again = [Suggestion::Warning(ROLL_BACK_AGAIN.to_owned()), NextStep::RollBack.into()];
+        steps.next.splice(..0, evidence.placeholders.show_all(again));
+    }
     if let Some(retry) = retry_of_doubtful_block(evidence, &steps.next) {
         steps.retry = Some(retry);
     }
     steps.next.extend(evidence.placeholders.show_all(steps_to_reject_refused(evidence)));
-    if let Some(approval) = steps.next.iter().position(|step| step.suggestion.approves())
-        && skips_a_hook(evidence)
-    {
-        let warning = Suggestion::Warning(UPGRADE_WITH_HELM.to_owned());
-        steps.next.splice(approval..approval, evidence.placeholders.show_all([warning]));
-    }
+    replace_refused_approval(&mut steps.next, evidence);
     steps
 }
 
@@ -162,8 +166,8 @@ fn complete_upgrades(steps: Vec<Suggestion>, evidence: &Evidence<'_>) -> Vec<Sug
 
 fn step_for_cause_in_pods(evidence: &Evidence<'_>) -> Option<Suggestion> {
     // Every pod waits for a moment before it starts.
-    let cause =
-        evidence.pods.cause.as_ref().filter(|cause| cause.is_fault() || evidence.has_failed());
+    let pods = evidence.pods;
+    let cause = if evidence.has_failed() { pods.cause.as_ref() } else { pods.fault() };
     step_for_pods(cause?, &evidence.snapshot.namespace)
 }
 
@@ -256,14 +260,35 @@ fn can_end_failing_update(evidence: &Evidence<'_>) -> bool {
         && can_roll_back(evidence)
 }
 
+/// Whether the last Rollback has failed before it could set its image. One whose own pods have
+/// failed would only fail again.
+fn can_repeat_rollback(evidence: &Evidence<'_>) -> bool {
+    let Some(last) = evidence.snapshot.rollbacks.values().next() else { return false };
+    let active = evidence.status.active.as_deref();
+
+    evidence.stall() == Some(StalledReason::RollbackFailed)
+        && active.is_some_and(|active| history::from_release_name(last) == Some(active))
+        && can_roll_back(evidence)
+}
+
 fn can_roll_back(evidence: &Evidence<'_>) -> bool {
     evidence.placeholders.instead_of_rollback.is_none()
         && evidence.snapshot.rollbacks.values().all(history::has_ended)
 }
 
-/// Whether `helm upgrade` runs a hook with a followed image, which an update by Belay would skip.
-fn skips_a_hook(evidence: &Evidence<'_>) -> bool {
-    review::skipped_hook_of(evidence.snapshot, evidence.prefix).is_some()
+/// Puts the ways through in place of an approval that `approve` would refuse.
+fn replace_refused_approval(steps: &mut Vec<ShownStep>, evidence: &Evidence<'_>) {
+    let Evidence { snapshot, prefix, .. } = *evidence;
+    let Some(index) = steps.iter().position(|step| step.suggestion.approves()) else { return };
+    let Suggestion::Listed { tag: Some(version), .. } = &steps[index].suggestion else { return };
+    let Some(skipped) = SkippedHook::by_version(snapshot, version, prefix) else { return };
+
+    let mut ways =
+        ways_through(snapshot, version, &Update::from_releases(snapshot, version), prefix);
+    if let Some(Suggestion::Warning(first)) = ways.first_mut() {
+        *first = format!("{skipped}; {first}");
+    }
+    steps.splice(index..=index, evidence.placeholders.show_all(ways));
 }
 
 fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<Suggestion> {

@@ -16,7 +16,10 @@ use super::{
     Severity::{Broken, Busy, Unclear, Waiting},
     *,
 };
-use crate::facts::snapshot::{Fact, Object};
+use crate::{
+    facts::snapshot::{Fact, Object},
+    verbs::dashboard::diagnosis_on_page,
+};
 
 pub(crate) const NOW: i64 = 1020;
 
@@ -165,6 +168,19 @@ fn held(scene: Scene) -> Scene {
     scene.with(HeldReason::OnHold, "")
 }
 
+/// Makes 0.4.0 the active Release, after a healthy 0.3.0.
+fn with_way_back(scene: Scene) -> Scene {
+    let mut scene = scene.ran("v0.3.0", "Healthy").ran("v0.4.0", "Healthy");
+    for (release, tag) in scene.releases.iter_mut().zip(["0.3.0", "0.4.0"]) {
+        let image = format!("acme/cart:{tag}");
+        release["status"]["images"] = json!([{ "container": "app", "asked": image }]);
+    }
+    let run = json!({ "ordinal": 1, "startTime": at(950), "verdict": "Healthy" });
+    scene.releases[1]["status"]["activations"] = json!([run]);
+    scene.status.active = Some("cart-v0.4.0".to_owned());
+    scene
+}
+
 fn stalled(reason: StalledReason) -> Scene {
     Scene::stalled(reason, "")
 }
@@ -302,14 +318,7 @@ fn after_the_verdict_a_rollback_comes_later_and_with_its_condition(
     #[case] first: &str,
     #[case] is_offered: bool,
 ) {
-    let mut scene = scene.ran("v0.3.0", "Healthy").ran("v0.4.0", "Healthy");
-    for (release, tag) in scene.releases.iter_mut().zip(["0.3.0", "0.4.0"]) {
-        let image = format!("acme/cart:{tag}");
-        release["status"]["images"] = json!([{ "container": "app", "asked": image }]);
-    }
-    let run = json!({ "ordinal": 1, "startTime": at(950), "verdict": "Healthy" });
-    scene.releases[1]["status"]["activations"] = json!([run]);
-    scene.status.active = Some("cart-v0.4.0".to_owned());
+    let scene = with_way_back(scene);
     let diagnosis = scene.diagnosis();
 
     let steps: Vec<_> = diagnosis.next_steps.iter().map(|step| step.text.as_str()).collect();
@@ -441,4 +450,72 @@ fn the_countdown_respects_fail_fast(
         from_value(json!({ "reason": "Deadline", "until": at(NOW + 540) })).unwrap();
     let countdown = scene.cause().upcoming_action.unwrap();
     assert!(countdown.starts_with(expected), "{countdown}");
+}
+
+#[rstest]
+#[case::it_never_set_its_image("cart-v0.4.0", true)]
+#[case::its_own_pods_have_failed("cart-v0.5.0", false)]
+fn a_rollback_that_was_refused_until_its_end_can_be_repeated(
+    #[case] left: &str,
+    #[case] is_offered: bool,
+) {
+    let rollback = json!({
+        "metadata": { "name": "cart-1" },
+        "spec": {
+            "toReleaseRef": { "target": "cart" }, "reason": "it has failed",
+            "initiatedBy": { "principal": "belay", "type": "system" },
+        },
+        "status": {
+            "fromReleaseRef": { "name": left, "target": "cart" },
+            "completionTime": at(1000),
+            "conditions": [{
+                "type": "Succeeded", "status": "False", "reason": "DeploymentFailed",
+                "message": "denied", "lastTransitionTime": at(1000),
+            }],
+        },
+    });
+    let rollback = Object { value: from_value(rollback).unwrap(), raw: Value::Null };
+    let scene = with_way_back(stalled(StalledReason::RollbackFailed));
+    let snapshot = Snapshot { rollbacks: Fact::Known(vec![rollback]), ..scene.snapshot() };
+
+    let steps = Diagnosis::new(&snapshot, &AnnotationPrefix::default(), at(NOW)).next_steps;
+
+    let position = steps.iter().position(|step| step.text.contains("release rollback cart"));
+    assert_eq!(position, is_offered.then_some(1), "{steps:?}");
+}
+
+#[rstest]
+#[case::it_waits(false, "pod-2", true)]
+#[case::it_has_been_mounted_since(true, "pod-2", false)]
+#[case::an_earlier_pod_of_that_name(false, "pod-1", false)]
+fn an_event_names_the_secret_that_a_volume_lacks(
+    #[case] has_sandbox: bool,
+    #[case] uid: &str,
+    #[case] is_named: bool,
+) {
+    let missing = r#"MountVolume.SetUp failed for volume "keys" : secret "signing" not found"#;
+    let mut scene = Scene::progressing(ProgressingReason::Rolling).pod_waits("ContainerCreating");
+    let sandbox = if has_sandbox { "True" } else { "False" };
+    let pod = &mut scene.pods[0];
+    pod["metadata"]["uid"] = "pod-2".into();
+    pod["status"]["phase"] = "Pending".into();
+    pod["status"]["startTime"] = json!(at(1000));
+    pod["status"]["conditions"] =
+        json!([{ "type": "PodReadyToStartContainers", "status": sandbox }]);
+    let event = |message: &str, second| {
+        let event = json!({
+            "metadata": {}, "involvedObject": { "uid": uid }, "message": message,
+            "lastTimestamp": at(second),
+        });
+        from_value(event).unwrap()
+    };
+    let failed_mounts = vec![event(missing, 1005), event("Unable to attach or mount", 1010)];
+    let snapshot = Snapshot { failed_mounts, ..scene.snapshot() };
+
+    let cause = Diagnosis::new(&snapshot, &AnnotationPrefix::default(), at(NOW)).cause.unwrap();
+    let page = diagnosis_on_page(&snapshot, at(NOW));
+
+    let found =
+        (cause.text().contains(missing), cause.severity == Broken, page.contains("signing"));
+    assert_eq!(found, (is_named, is_named, is_named), "{cause:?} {page}");
 }

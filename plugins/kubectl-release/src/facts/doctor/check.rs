@@ -63,10 +63,11 @@ checks! {
     Notes = "RL111",
     /// No KEDA pause has expired.
     Pause = "RL112",
-    /// No newer release is blocked, ambiguous, or stuck at the registry.
+    /// No newer release is blocked, ambiguous, or stuck at the registry, and the first update need
+    /// not wait for `belay`.
     Stuck = "RL113",
-    /// The operator has the settings and permissions that the target needs, and the target's
-    /// annotations are on the workload itself.
+    /// The operator has the settings and permissions that the target needs, the target's
+    /// annotations are on the workload itself, and neither k3s nor RKE2 deploys it.
     Setup = "RL114",
     /// No label of the pods names another version than the one that they run.
     VersionLabel = "RL115",
@@ -80,8 +81,8 @@ checks! {
     Fields = "RL301",
     /// No hook under Helm 3 runs a different version than its followed workload.
     Hooks = "RL302",
-    /// No Helm hook, such as a migration, uses an image that Belay updates. Its updates run no
-    /// hooks, so `belay` refuses the chart until the workload says who migrates.
+    /// No Helm hook or Job of each upgrade, such as a migration, uses an image that Belay updates.
+    /// Its updates run neither, so `belay` refuses the chart until the workload says who migrates.
     SkippedHook = "RL303",
     /// Belay's annotations in a chart are valid and are on the right workloads, and workloads that
     /// share a version are in one group.

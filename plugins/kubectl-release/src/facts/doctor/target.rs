@@ -5,7 +5,7 @@ use belay_api::{
     NextStep,
     annotations::AnnotationKey,
     reasons::TargetReadyReason,
-    target::{TargetStatus, UpdateStep},
+    target::{Note, TargetStatus, UpdateStep},
 };
 use belay_engine::advice::Suggestion;
 use jiff::Timestamp;
@@ -21,12 +21,15 @@ use super::{
 };
 use crate::facts::{
     diagnosis::{CauseOrigin, Diagnosis, Remark, Severity},
-    helm::{Forecast, HelmRelease, NextUpgrade, UpgradeOutcome, chart::used_belay, review},
+    helm::{Forecast, HelmRelease, NextUpgrade, UpgradeOutcome, chart::used_belay, k3s, review},
     live::{LiveContainer, LiveWorkload, pod_metadata},
-    obstacle::{Reverted, StuckRelease},
+    obstacle::{Reverted, StuckRelease, note_message},
     outdated::KeelPolicy,
-    plan::followed_containers,
-    setup::applied::{is_applied_by_kubectl, pipe_through_belay},
+    plan::{followed_containers, why_first_update_waits},
+    setup::{
+        applied::{is_applied_by_kubectl, pipe_through_belay},
+        check_k3s,
+    },
     snapshot::Fact,
 };
 
@@ -46,6 +49,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
             &target.snapshot.cluster_flags,
         ));
     }
+    findings.extend(check_first_update(target, &status, now));
     findings.extend(check_pause(target, &status, now));
 
     match &target.snapshot.workload {
@@ -77,6 +81,11 @@ fn check_workload(
         let message = "has no managedFields (they were cleared): ownership is unknown until the \
                        next server-side apply";
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
+    }
+
+    // The fixes of the further checks need `belay`, and the check of the setup has the only way out.
+    if check_k3s(target.snapshot, target.prefix).is_some() {
+        return findings;
     }
 
     let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
@@ -248,7 +257,26 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
 fn report_stuck(target: &TargetInputs<'_>, stuck: &StuckRelease) -> Finding {
     let fix = stuck.next_step(&target.snapshot.placeholders());
     let finding = target.finding(Check::Stuck, Level::Warning, &stuck.line);
-    finding.with_fix(target.snapshot.command(fix.unwrap_or(NextStep::Why.into())))
+    match fix {
+        // The line itself says what to change.
+        Some(step) if step.is(NextStep::Doctor) => finding,
+        fix => finding.with_fix(target.snapshot.command(fix.unwrap_or(NextStep::Why.into()))),
+    }
+}
+
+/// The operator reports this wait only once an update is due.
+fn check_first_update(
+    target: &TargetInputs<'_>,
+    status: &TargetStatus,
+    now: Timestamp,
+) -> Option<Finding> {
+    let is_reported = note_message(status, Note::NotChecked).is_some();
+    if is_reported || k3s::deploys(target.snapshot.helm_records.items()) {
+        return None;
+    }
+
+    let why = why_first_update_waits(target.snapshot, target.prefix, now)?;
+    Some(target.finding(Check::Stuck, Level::Warning, format!("its first update will wait: {why}")))
 }
 
 fn report_remark(target: &TargetInputs<'_>, remark: &Remark) -> Finding {

@@ -11,8 +11,7 @@ use belay_api::{
 };
 use belay_ownership::Identity;
 use belay_render_rules::{
-    Applier, ApplyMode, Settings,
-    chart::Chart,
+    ApplyMode, Settings,
     chart_value::ChartValue,
     forecast::Drift,
     format_values,
@@ -209,12 +208,7 @@ impl<'a> Upgrade<'a> {
         let live: Vec<_> =
             existing.map(|object| LiveWorkload::from_object(&object.live, self.prefix)).collect();
         let workloads = review::chart_workloads(self.record, &Vec::from_iter(&live), self.prefix);
-        let chart = Chart {
-            workloads: &workloads,
-            prefix: self.prefix,
-            release: Some(&self.record.name),
-            applier: Applier::Helm,
-        };
+        let chart = review::to_chart(self.record, &workloads, self.prefix);
 
         // The operator has found the invalid settings of these, and the target's finding has them.
         let stalled: Vec<_> = installed

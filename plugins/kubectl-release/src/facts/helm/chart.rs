@@ -38,7 +38,7 @@ pub enum ChartImage {
 pub struct UnknownChartImage(pub String);
 
 /// Identifies a container in a manifest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ContainerId<'a> {
     pub kind: &'a str,
     /// The name of the workload.

@@ -1,9 +1,11 @@
 //! Reads Helm's release records, and predicts what its next upgrade does to an image.
 
 pub mod chart;
+pub mod command;
 pub mod declared;
 pub mod forecast;
 mod hooks;
+pub mod k3s;
 pub mod predict;
 pub mod record;
 mod refusal;
@@ -17,5 +19,5 @@ pub use self::{
     predict::UpgradeOutcome,
     record::{ApplyMethod, Record},
     refusal::NextUpgrade,
-    release::{HelmRelease, RELEASE_NAME, RELEASE_NAMESPACE},
+    release::{HelmRelease, RELEASE_NAMESPACE},
 };

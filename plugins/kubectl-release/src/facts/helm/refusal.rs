@@ -2,7 +2,7 @@
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, shell::ClusterFlags};
 use belay_render_rules::{
-    Applier, Settings,
+    Settings,
     chart::{Chart, ChartWorkload},
     chart_tag::TagFacts,
     kept::KeptImage,
@@ -12,7 +12,7 @@ use belay_render_rules::{
 use super::{
     declared::recorded_image,
     record::{ApplyMethod, Record},
-    review::{chart_workloads, find_workload},
+    review::{chart_workloads, find_workload, to_chart},
 };
 use crate::facts::live::{LiveContainer, LiveWorkload};
 
@@ -72,12 +72,7 @@ impl<'a> NextUpgrade<'a> {
     }
 
     fn chart(&self) -> Chart<'_> {
-        Chart {
-            workloads: &self.workloads,
-            prefix: self.prefix,
-            release: Some(&self.record.name),
-            applier: Applier::Helm,
-        }
+        to_chart(self.record, &self.workloads, self.prefix)
     }
 
     fn kept_image(

@@ -5,10 +5,7 @@ use k8s_openapi::api::core::v1::Secret;
 use super::record::{self, Record};
 use crate::facts::{live::LiveWorkload, snapshot::Fact};
 
-/// Helm's annotation for the release that an object belongs to.
-pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
-
-/// Helm's annotation for that release's namespace.
+/// Helm's annotation for the namespace of the release that an object belongs to.
 pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
 
 /// The Helm release that a workload belongs to.
@@ -25,8 +22,8 @@ pub enum HelmRelease {
 impl HelmRelease {
     /// Finds the workload's release. `secrets` are Helm's release Secrets, newest first.
     pub fn from_records(live: &LiveWorkload, secrets: &Fact<Vec<Secret>>) -> Self {
-        let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
-        let unreadable = |why: String| Self::Unreadable { name: name.clone(), why };
+        let Some(name) = live.helm_release() else { return Self::NotHelm };
+        let unreadable = |why: String| Self::Unreadable { name: name.to_owned(), why };
 
         let secrets = match secrets {
             Fact::Known(secrets) => secrets,

@@ -1,9 +1,12 @@
 //! Runs the checks that `belay` makes during an install on the record of an installed Helm release.
 
-use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::{AnnotationKey, Checked},
+};
 use belay_render_rules::{
     Applier,
-    chart::{Chart, ChartWorkload},
+    chart::{Chart, ChartWorkload, Runs},
     review::Hint,
 };
 
@@ -29,11 +32,25 @@ pub fn chart_workloads(
         }
     }
 
+    // One revision does not show whether upgrades create a Job anew, but `belay` has compared two.
+    let is_suspected = live
+        .iter()
+        .any(|live| matches!(live.checked(prefix), Some(Checked::Hook | Checked::NotSeen)));
+    for job in workloads.iter_mut().filter(|workload| workload.runs == Runs::AsJob) {
+        if is_suspected || has_number(&job.name, record.revision) {
+            job.runs = Runs::AsNewJob;
+        }
+    }
+
     let hooks = record.upgrade_hooks.iter().flat_map(|hook| chart::readable_objects(hook));
     workloads.extend(
         hooks.filter_map(|hook| ChartWorkload::from_object(&hook, &record.namespace, prefix)),
     );
     workloads
+}
+
+fn has_number(name: &str, wanted: u64) -> bool {
+    name.split(|letter: char| !letter.is_ascii_digit()).any(|digits| digits.parse() == Ok(wanted))
 }
 
 /// Finds a live workload among those of a chart.
@@ -64,26 +81,42 @@ fn add_live_state(workload: &mut ChartWorkload, live: &LiveWorkload, prefix: &An
     }
 }
 
-/// Returns a hint if `helm upgrade` runs a hook with a followed image. Belay's updates do not run
-/// that hook.
+/// Returns a hint if `helm upgrade` runs a hook or a Job with a followed image. Belay's updates run
+/// neither.
 pub fn skipped_hook(
     helm_release: &HelmRelease,
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
 ) -> Option<Hint> {
     let HelmRelease::Release(record) = helm_release else { return None };
-    if record.upgrade_hooks.is_empty() {
-        return None;
-    }
-
     let workloads = chart_workloads(record, &[live], prefix);
-    let workload = workloads.iter().find(|workload| is_same_workload(workload, live))?;
-    Chart { workloads: &workloads, prefix, release: Some(&record.name), applier: Applier::Helm }
-        .skipped_hook_hint(workload)
+    to_chart(record, &workloads, prefix).skipped_hook_hint(find_workload(&workloads, live)?)
 }
 
 /// Like [`skipped_hook`], for a caller that has not decoded the target's Helm release.
 pub fn skipped_hook_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Hint> {
     let live = snapshot.live(prefix)?;
     skipped_hook(&HelmRelease::from_records(&live, &snapshot.helm_records), &live, prefix)
+}
+
+/// Names the hooks and Jobs of a release that the updates of these workloads would skip.
+pub fn name_skipped_hooks(
+    record: &Record,
+    members: &[&LiveWorkload],
+    prefix: &AnnotationPrefix,
+) -> Vec<String> {
+    let workloads = chart_workloads(record, members, prefix);
+    // The rule covers the whole group of the workload that it is asked about.
+    let member = members.iter().find_map(|live| find_workload(&workloads, live));
+    let chart = to_chart(record, &workloads, prefix);
+    member.map(|member| chart.skipped_hooks(member)).unwrap_or_default()
+}
+
+/// Puts the record's workloads into the form that `belay`'s rules take.
+pub fn to_chart<'a>(
+    record: &'a Record,
+    workloads: &'a [ChartWorkload],
+    prefix: &'a AnnotationPrefix,
+) -> Chart<'a> {
+    Chart { workloads, prefix, release: Some(&record.name), applier: Applier::Helm }
 }

@@ -116,7 +116,7 @@ pub fn add_approvals(
         {
             status_word::REJECTED.clone_into(&mut entry.status);
             review = Some(format!("rejected by {}", rejected.by));
-        } else if matches!(gate, Some(Gate::Approval | Gate::Window)) {
+        } else if gate.is_some_and(Gate::is_opened_by_approval) {
             status_word::WAITING.clone_into(&mut entry.status);
         }
 

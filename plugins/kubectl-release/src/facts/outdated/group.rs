@@ -263,6 +263,21 @@ mod tests {
         assert_eq!(format!("{} / {group}", names.join(" ")), expected);
     }
 
+    #[rstest]
+    #[case::a_daemon_set(&["DaemonSet a till:4.1.0 helm", "Deployment b till:4.1.0 helm"], "daemonset/a")]
+    #[case::another_group(&["Deployment a till:4.1.0 helm group=g", "CronJob b till:4.1.0 helm group=h"], "cronjob/b")]
+    #[case::followed(&["Deployment a till:4.1.0 helm follow"], "")]
+    #[case::unrelated(&["DaemonSet a till:4.1.0", "DaemonSet b till:4.2.0 helm"], "")]
+    fn a_workload_with_the_same_image_that_cannot_join_may_differ(
+        #[case] others: &[&str],
+        #[case] expected: &str,
+    ) {
+        let web = workload("Deployment web till:4.1.0 helm");
+        let others: Vec<_> = others.iter().flat_map(|text| workload(text)).collect();
+
+        assert_eq!(Members::find(&web[0], &others).find_staying(&[]).join(","), expected);
+    }
+
     #[test]
     fn a_deployment_gets_no_group() {
         let others = workload("Deployment web till:4.1.0 follow");

@@ -3,8 +3,14 @@
 //! If Belay followed only one workload of an application, it would leave the others on the old
 //! version. So the steps are for all workloads of a Helm release that run the same image and tag.
 
+use std::collections::BTreeSet;
+
 use belay_api::annotations::AnnotationKey;
-use belay_engine::workload::WorkloadKind;
+use belay_engine::{
+    first_update::{FirstUpdate, Unchecked},
+    workload::WorkloadKind,
+};
+use belay_render_rules::chart::{ChartWorkload, Runs};
 
 use super::{ImageUse, Support};
 
@@ -15,15 +21,25 @@ pub struct Members<'a> {
     pub all: Vec<&'a ImageUse>,
     /// If it follows them, the workloads that belong with them and that it does not follow.
     pub left_behind: Vec<&'a ImageUse>,
+    /// The images of the other workloads of their Helm release.
+    neighbours: Vec<&'a ImageUse>,
 }
 
 impl<'a> Members<'a> {
     /// `others` are the images of all other workloads.
     pub fn find(used: &'a ImageUse, others: &'a [ImageUse]) -> Self {
-        let mut twins: Vec<_> = others
+        let migrations = find_migrations(used, others);
+        let is_migration = |other: &ImageUse| {
+            other.kind == WorkloadKind::CronJob && migrations.contains(other.name.as_str())
+        };
+
+        let neighbours: Vec<_> =
+            others.iter().filter(|other| used.is_in_release_with(other)).collect();
+        let mut twins: Vec<_> = neighbours
             .iter()
-            .filter(|other| used.is_in_release_with(other) && used.has_tag_of(other))
-            .filter(|other| can_join(used, other) && !is_migration(other, used, others))
+            .copied()
+            .filter(|other| used.has_tag_of(other))
+            .filter(|other| can_join(used, other) && !is_migration(other))
             .collect();
         twins.dedup_by_key(|twin| twin.workload());
 
@@ -34,10 +50,61 @@ impl<'a> Members<'a> {
         let (followed, unfollowed): (Vec<_>, Vec<_>) =
             twins.into_iter().partition(|twin| twin.support == Support::Followed);
         if used.support == Support::Followed {
-            Self { all: [vec![used], followed].concat(), left_behind: unfollowed }
+            Self { all: [vec![used], followed].concat(), left_behind: unfollowed, neighbours }
         } else {
-            Self { all: [vec![used], unfollowed].concat(), left_behind: Vec::new() }
+            Self { all: [vec![used], unfollowed].concat(), left_behind: Vec::new(), neighbours }
         }
+    }
+
+    /// Names the other workloads of the Helm release that have the members' image, and that Belay
+    /// will not update. `belay` refuses the chart until `may-differ` names them. `in_chart` are the
+    /// workloads of Helm's record, if that could be read.
+    pub fn find_staying(&self, in_chart: &[ChartWorkload]) -> Vec<String> {
+        let Some(used) = self.all.first() else { return Vec::new() };
+        let name = |workload: &ChartWorkload| {
+            format!("{}/{}", workload.kind.to_lowercase(), workload.name)
+        };
+        let alike = self.neighbours.iter().filter(|other| used.has_tag_of(other));
+        let mut staying: BTreeSet<_> = alike.map(|other| other.workload()).collect();
+
+        // The running tags may differ, but the next upgrade gives these the same image again.
+        let own = in_chart.iter().find(|workload| name(workload) == used.workload());
+        let mut containers = own.into_iter().flat_map(|workload| &workload.containers);
+        if let Some(rendered) = containers.find(|container| container.name == used.container) {
+            let alike = in_chart.iter().filter(|other| {
+                other.runs == Runs::Always
+                    && other.containers.iter().any(|container| container.image == rendered.image)
+            });
+            staying.extend(alike.map(name));
+        }
+
+        let exempt = self
+            .neighbours
+            .iter()
+            .filter(|other| other.support == Support::Followed || other.setup.is_suspended);
+        for workload in self.all.iter().chain(exempt) {
+            staying.remove(&workload.workload());
+        }
+        let allowed = used.setup.setting(AnnotationKey::MayDiffer).unwrap_or_default();
+        for workload in allowed.split(',') {
+            staying.remove(workload.trim());
+        }
+        staying.into_iter().collect()
+    }
+
+    /// Whether their first update would wait, because `belay` has never run in their pipeline.
+    pub fn lack_check(&self) -> bool {
+        let is_updated = self.all.iter().any(|member| member.setup.is_updated);
+        self.all.iter().any(|ImageUse { setup, .. }| {
+            let first_update = FirstUpdate {
+                is_from_helm: setup.helm_release.is_some(),
+                is_updated,
+                checked: setup.checked,
+                has_no_post_renderer: setup.setting(AnnotationKey::PostRenderer).is_some(),
+                ..FirstUpdate::default()
+            };
+            first_update.why_it_waits() == Some(Unchecked::NeverChecked)
+        })
     }
 }
 
@@ -54,12 +121,8 @@ fn can_join(used: &ImageUse, other: &ImageUse) -> bool {
     }
 }
 
-/// The template of a migration never runs by itself.
-fn is_migration(candidate: &ImageUse, used: &ImageUse, others: &[ImageUse]) -> bool {
-    let mut neighbours = others.iter().chain([used]);
-    candidate.kind == WorkloadKind::CronJob
-        && neighbours.any(|other| {
-            other.namespace == candidate.namespace
-                && other.setup.setting(AnnotationKey::Before) == Some(&candidate.name)
-        })
+/// Names the CronJobs that are the template of a migration, and so never run by themselves.
+fn find_migrations<'a>(used: &'a ImageUse, others: &'a [ImageUse]) -> BTreeSet<&'a str> {
+    let neighbours = others.iter().chain([used]).filter(|other| other.namespace == used.namespace);
+    neighbours.filter_map(|other| other.setup.setting(AnnotationKey::Before)).collect()
 }

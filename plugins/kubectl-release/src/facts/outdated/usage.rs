@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use belay_api::{
     AnnotationPrefix, TargetName,
-    annotations::{AnnotationKey, Mode},
+    annotations::{AnnotationKey, Checked, Mode},
 };
 use belay_engine::{
     Timestamp,
@@ -17,7 +17,7 @@ use kube::{ResourceExt as _, api::DynamicObject, core::Selector};
 
 use super::{Advice, KeelPolicy, Question, RepositoryFacts, question::TagStyle};
 use crate::facts::{
-    helm::RELEASE_NAME,
+    helm::chart::ContainerId,
     live::{LiveContainer, LiveWorkload, pod_metadata},
     setup::applied::is_applied_by_kubectl,
     snapshot::selector_of,
@@ -57,6 +57,7 @@ pub struct Setup {
     pub is_applied_by_kubectl: bool,
     /// Whether Belay has ever applied an image to it.
     pub is_updated: bool,
+    pub checked: Option<Checked>,
     pub keel_policy: Option<KeelPolicy>,
     /// Whether it is a suspended CronJob.
     pub is_suspended: bool,
@@ -149,6 +150,12 @@ impl ImageUse {
         format!("{}/{}", self.kind.singular(), self.name)
     }
 
+    pub fn container_id(&self) -> ContainerId<'_> {
+        let Self { kind, name: workload, container, .. } = self;
+        let list = container.list_field();
+        ContainerId { kind: kind.as_str(), workload, list, name: &container.name }
+    }
+
     pub fn group(&self) -> Option<&str> {
         self.setup.setting(AnnotationKey::Group)
     }
@@ -216,12 +223,13 @@ impl Setup {
         let target = workload.annotation(prefix, AnnotationKey::Target);
         Self {
             target: target.map_or(default_name, str::to_owned),
-            helm_release: workload.annotations.get(RELEASE_NAME).cloned(),
+            helm_release: workload.helm_release().map(str::to_owned),
             settings,
             in_chart: in_chart.collect(),
             needs_adoption,
             is_applied_by_kubectl: is_applied_by_kubectl(object),
             is_updated: workload.annotation(prefix, AnnotationKey::Release).is_some(),
+            checked: workload.checked(prefix),
             keel_policy: KeelPolicy::find(object),
             is_suspended: object.data["spec"]["suspend"] == true,
             left_alone: workload.name_containers_beside(&followed),

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use belay_engine::{
     history::{self, has_finished_rollout, must_roll_back, name, tag, verdict},
-    image::ImageRef,
+    image::{ImageRef, digest_of},
     stored::{
         blocked::{Block, MIGRATION_ORDINAL},
         chosen::Chosen,
@@ -246,8 +246,8 @@ fn names(release: &Release, awaited: Awaited<'_>) -> bool {
 /// `image_tag` has a digest too if the target follows a fixed tag.
 fn has_image_tag(image: &str, image_tag: &str) -> bool {
     let Ok(image) = image.parse::<ImageRef>() else { return false };
-    match image_tag.split_once('@') {
-        Some((_, digest)) => image.digest() == Some(digest),
+    match digest_of(image_tag) {
+        Some(digest) => image.digest() == Some(digest),
         None => image.tag() == Some(image_tag),
     }
 }

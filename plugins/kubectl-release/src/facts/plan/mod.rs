@@ -19,7 +19,7 @@ mod running;
 use belay_api::AnnotationPrefix;
 use belay_engine::{
     observed::Fact as EngineFact,
-    plan::{ClosedGate, foresee_block, foresee_rollback, foresee_update},
+    plan::{ClosedGate, foresee_block, foresee_first_update, foresee_rollback, foresee_update},
     settings::Settings,
 };
 use jiff::Timestamp;
@@ -118,4 +118,20 @@ pub fn gate_after_approval(
     let mut observed = engine_input::to_observed(member, members, prefix, now).ok()?;
     observed.rollbacks = EngineFact::known(member.rollbacks.values().cloned().collect(), now);
     foresee_update(&observed, &settings, now, version)
+}
+
+/// Says why the first update of a Helm release must wait, and what to change. The snapshot needs
+/// its members, if it has a group.
+pub fn why_first_update_waits(
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+    now: Timestamp,
+) -> Option<String> {
+    if snapshot.live(prefix)?.is_in_observe_mode(prefix) {
+        return None;
+    }
+
+    let members = Members { all: snapshot.require_members().ok()?, is_frozen: false, prefix, now };
+    let (observed, settings) = members.engine_input(snapshot).ok()?;
+    Some(foresee_first_update(&observed, &settings, now)?.message)
 }

@@ -12,11 +12,10 @@ use belay_api::{
 use belay_engine::{
     history::{images, is_same_tag, tag},
     plan::{ClosedGate, UpdateForecast, foresee_next_update},
-    stored::rejected::Rejected,
+    stored::{blocked::Block, rejected::Rejected},
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;
-use serde_json::{Map, Value};
 
 use super::Members;
 use crate::facts::{
@@ -114,9 +113,8 @@ fn may_be_selected(candidate: &CandidateStatus) -> bool {
 }
 
 /// `resume` has the operator clear an earlier use of `allow` from a block.
-fn forget_use_of_allow(block: &mut String) {
-    if let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(block) {
-        fields.remove("allowed");
-        *block = Value::Object(fields).to_string();
+fn forget_use_of_allow(annotation: &mut String) {
+    if let Ok(block) = Block::parse(annotation) {
+        *annotation = Block { allowed: None, ..block }.to_annotation();
     }
 }

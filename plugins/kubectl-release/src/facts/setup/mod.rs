@@ -10,7 +10,7 @@ pub mod operator;
 mod problem;
 mod pull_secrets;
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, NextStep, annotations::AnnotationKey};
 use belay_engine::{
     advice::{OwnValues, Suggestion},
     notes::lacks_permission,
@@ -23,7 +23,7 @@ pub use self::{
     problem::SetupProblem,
     pull_secrets::RoleBinding,
 };
-use super::snapshot::Snapshot;
+use super::{helm::k3s, snapshot::Snapshot};
 
 /// What a listed namespace lacks once it has been deleted and created again.
 pub const LACKS_WRITE_BINDING: &str = "lacks the RoleBinding with which the operator changes \
@@ -42,6 +42,7 @@ pub fn find_problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Setu
     let operator = operator_of(snapshot);
 
     let problems = [
+        check_k3s(snapshot, prefix),
         misplaced_annotations(object, prefix),
         operator.and_then(|operator| check_permission(snapshot, operator)),
         check_migrations_enabled(object, operator, prefix),
@@ -59,6 +60,23 @@ pub fn create_namespaces_first(steps: &mut Vec<Suggestion>, snapshot: &Snapshot)
     if let Some(upgrade) = steps.iter().position(|step| matches!(step, Suggestion::Helm(_))) {
         steps.splice(upgrade..upgrade, create_namespaces(&snapshot.gone_namespaces));
     }
+}
+
+/// Finds a workload that Belay may update although k3s or RKE2 deploys it.
+pub fn check_k3s(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<SetupProblem> {
+    if !k3s::deploys(snapshot.helm_records.items()) {
+        return None;
+    }
+    let live = snapshot.live(prefix)?;
+    // After an update, the mode `observe` does not give the image back.
+    let is_updated = live.annotation(prefix, AnnotationKey::Release).is_some();
+    if live.is_in_observe_mode(prefix) && !is_updated {
+        return None;
+    }
+
+    let leave = format!("kubectl release leave {} -n {}", snapshot.name, snapshot.namespace);
+    let fixes = vec![Suggestion::Kubectl(leave), NextStep::Advice(k3s::AFTER_LEAVING).into()];
+    Some(SetupProblem::certain(k3s::DANGER.to_owned(), fixes))
 }
 
 fn check_permission(snapshot: &Snapshot, operator: OperatorDeployment<'_>) -> Option<SetupProblem> {

@@ -17,14 +17,20 @@ impl SetupProblem {
         Self { message, fixes, is_guess: false }
     }
 
-    /// Returns all of its fixes as one line, which ends with the commands.
+    /// Returns all of its fixes as one line. A sentence after a command is a comment of the shell.
     pub fn fix(&self, flags: &ClusterFlags) -> Option<String> {
         let placeholders = Placeholders { cluster: Some(flags), ..Placeholders::default() };
         let mut line = String::new();
-        let mut separator = "";
+        let mut is_after_command = false;
         for ShownStep { suggestion, text } in placeholders.show_all(self.fixes.clone()) {
-            line.extend([separator, &text]);
-            separator = if suggestion.is_command() { " && " } else { ", and run: " };
+            line.push_str(match (is_after_command, suggestion.is_command()) {
+                _ if line.is_empty() => "",
+                (true, true) => " && ",
+                (true, false) => "  # ",
+                (false, _) => ", and run: ",
+            });
+            line.push_str(&text);
+            is_after_command = suggestion.is_command();
         }
         if line.is_empty() { None } else { Some(line) }
     }

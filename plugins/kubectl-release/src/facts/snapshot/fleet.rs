@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 
 use super::{Fact, NamespacedName, Object, Operators};
 use crate::facts::{
-    helm::{DeclaredImage, RELEASE_NAME, RELEASE_NAMESPACE},
+    helm::{DeclaredImage, RELEASE_NAMESPACE},
     live::LiveWorkload,
     summary::TargetSummary,
 };
@@ -53,9 +53,9 @@ impl ListedTarget {
     }
 
     pub(crate) fn helm_release_name(&self) -> Option<NamespacedName> {
-        let annotations = &self.live()?.annotations;
-        let name = annotations.get(RELEASE_NAME)?.clone();
-        let namespace = match annotations.get(RELEASE_NAMESPACE) {
+        let live = self.live()?;
+        let name = live.helm_release()?.to_owned();
+        let namespace = match live.annotations.get(RELEASE_NAMESPACE) {
             Some(namespace) => namespace.clone(),
             None => self.target.value.namespace().unwrap_or_default(),
         };

@@ -19,7 +19,7 @@ use belay_engine::{
     plan::is_from_pipeline,
     slim::Pod,
 };
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Event, Secret};
 use kube::{
     ResourceExt as _,
     api::{ApiResource, DynamicObject},
@@ -65,7 +65,8 @@ pub struct Snapshot {
     pub replica_sets: Fact<Vec<ReplicaSet>>,
     pub controller_revisions: Fact<Vec<ControllerRevision>>,
     pub pods: Fact<Vec<Pod>>,
-    /// Helm's release Secrets, newest revision first.
+    /// Helm's release Secrets, newest revision first. Among `members`, only the first of each Helm
+    /// release has them.
     pub helm_records: Fact<Vec<Secret>>,
     /// The operator's Deployments in all namespaces, or only in the operator's if the user may not
     /// list them all.
@@ -86,6 +87,8 @@ pub struct Snapshot {
     pub migration_job: Option<MigrationJob>,
     /// Why a StatefulSet cannot create a pod, if its Events could be read and say so.
     pub pod_refusal: Option<ReplicaFailure>,
+    /// The namespace's Events about volumes that cannot be mounted, if a pod may wait for one.
+    pub failed_mounts: Vec<Event>,
     /// Its autoscaler, if that is known to want more replicas than it may have.
     pub autoscaler_at_maximum: Option<AtMaximum>,
     /// The notes about workloads that ran the same image as this one, and now run another version.
@@ -227,6 +230,11 @@ impl Snapshot {
             Some(target) => prefix_of(target, flag),
             None => flag.cloned().unwrap_or_default(),
         }
+    }
+
+    /// Returns the target itself, and then those members of its group that were read.
+    pub fn known_members(&self) -> &[Self] {
+        if self.members.is_empty() { std::slice::from_ref(self) } else { &self.members }
     }
 
     /// Returns the target itself, and then the other members of its group. It fails if a member or

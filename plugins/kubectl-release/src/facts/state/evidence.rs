@@ -2,16 +2,12 @@
 
 use std::fmt;
 
-use belay_api::{AnnotationPrefix, target::TargetStatus};
+use belay_api::target::TargetStatus;
 use belay_engine::workload::WorkloadKind;
-use jiff::Timestamp;
 
-use super::{Assessment, assess};
 use crate::facts::{
-    diagnosis::describe_pod_cause,
-    history::rollback_cause,
     live::LiveWorkload,
-    snapshot::{ListedTarget, Operators, Outage, Snapshot, UnknownReason},
+    snapshot::{Outage, UnknownReason},
 };
 
 pub struct Readings<'a> {
@@ -81,36 +77,5 @@ impl fmt::Display for PodCount {
             1 => write!(f, "1 of {} pods is available", self.wanted),
             available => write!(f, "{available} of {} pods are available", self.wanted),
         }
-    }
-}
-
-impl Snapshot {
-    pub fn assess(&self, prefix: &AnnotationPrefix, now: Timestamp) -> Assessment {
-        let live = self.live(prefix);
-        let pod_cause = describe_pod_cause(self, prefix, now);
-        let rollback_cause = rollback_cause(self);
-        let readings = Readings {
-            name: &self.name,
-            status: self.status(),
-            workload: self.workload.as_result().map(|_| live.as_ref()),
-            operator_outage: self.outage(),
-            pod_cause: pod_cause.as_deref(),
-            rollback_cause: rollback_cause.as_deref(),
-        };
-        assess(&readings, now)
-    }
-}
-
-impl ListedTarget {
-    pub fn assess(&self, operators: &Operators, now: Timestamp) -> Assessment {
-        let readings = Readings {
-            name: self.target.value.metadata.name.as_deref().unwrap_or_default(),
-            status: self.status(),
-            workload: self.live.as_result().map(Option::as_ref),
-            operator_outage: operators.outage(self.status()),
-            pod_cause: self.details.pod_cause.as_deref(),
-            rollback_cause: self.details.rollback_cause.as_deref(),
-        };
-        assess(&readings, now)
     }
 }

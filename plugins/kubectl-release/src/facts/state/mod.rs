@@ -13,6 +13,7 @@ mod tests;
 pub mod words;
 
 use belay_api::{
+    AnnotationPrefix,
     reasons::TargetReadyReason,
     target::{Attention, CandidateStatus, Gate, Note, ProgressingReason, TargetStatus},
 };
@@ -24,7 +25,10 @@ pub use self::{
     member::FailingMember,
 };
 use super::{
+    history::rollback_cause,
     obstacle::{Reverted, has_rollout_problem, is_block, is_eligible, note_message},
+    pod_findings::describe_pod_cause,
+    snapshot::{ListedTarget, Operators, Snapshot},
     summary::TargetSummary,
 };
 use crate::print::Icon;
@@ -121,6 +125,37 @@ impl Assessment {
     /// Whether the workload may be down. Such targets come first in a list.
     pub fn has_too_few_pods(&self) -> bool {
         self.state == State::Outage || self.pods.is_some_and(PodCount::are_too_few)
+    }
+}
+
+impl Snapshot {
+    pub fn assess(&self, prefix: &AnnotationPrefix, now: Timestamp) -> Assessment {
+        let live = self.live(prefix);
+        let pod_cause = describe_pod_cause(self, prefix, now);
+        let rollback_cause = rollback_cause(self);
+        let readings = Readings {
+            name: &self.name,
+            status: self.status(),
+            workload: self.workload.as_result().map(|_| live.as_ref()),
+            operator_outage: self.outage(),
+            pod_cause: pod_cause.as_deref(),
+            rollback_cause: rollback_cause.as_deref(),
+        };
+        assess(&readings, now)
+    }
+}
+
+impl ListedTarget {
+    pub fn assess(&self, operators: &Operators, now: Timestamp) -> Assessment {
+        let readings = Readings {
+            name: self.target.value.metadata.name.as_deref().unwrap_or_default(),
+            status: self.status(),
+            workload: self.live.as_result().map(Option::as_ref),
+            operator_outage: operators.outage(self.status()),
+            pod_cause: self.details.pod_cause.as_deref(),
+            rollback_cause: self.details.rollback_cause.as_deref(),
+        };
+        assess(&readings, now)
     }
 }
 

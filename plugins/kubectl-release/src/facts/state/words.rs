@@ -45,21 +45,8 @@ pub fn describe_progress(reason: Option<ProgressingReason>) -> String {
 }
 
 /// Completes a sentence that begins with a version.
-pub fn describe_gate(gate: Option<Gate>) -> &'static str {
-    match gate {
-        Some(Gate::Range) => "is outside the range",
-        Some(Gate::Blocked | Gate::FailedElsewhere) => "is blocked",
-        Some(Gate::Age) => "is too new",
-        Some(Gate::Hold) => "waits for the hold to end",
-        Some(Gate::Approval) => "waits for an approval",
-        Some(Gate::Window) => "waits for its time window",
-        Some(Gate::InFlight | Gate::ConcurrencyLimit) => "waits for its turn",
-        Some(Gate::WaitingForImage | Gate::PlatformMissing) => "waits for its image",
-        Some(Gate::RegistryDenied | Gate::RegistryUnavailable) => "cannot be checked",
-        Some(Gate::WaitingForGroup) => "waits for its group",
-        Some(Gate::WaitingForMigration) => "waits for its migration",
-        _ => "is not deployed",
-    }
+pub fn phrase_of(gate: Option<Gate>) -> &'static str {
+    gate.map_or("is not deployed", Gate::phrase)
 }
 
 /// Says why a version waits.
@@ -88,7 +75,7 @@ pub(super) fn describe_waiting_version(
     now: Timestamp,
 ) -> String {
     let gate = candidate.known_gate();
-    let sentence = format!("{} {}", candidate.tag, describe_gate(gate));
+    let sentence = format!("{} {}", candidate.tag, phrase_of(gate));
     let why = why_it_waits(status, &candidate.tag, now);
     if why.is_empty() || gate == Some(Gate::Approval) {
         return sentence;

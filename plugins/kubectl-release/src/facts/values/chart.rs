@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::AnnotationPrefix;
+use belay_connect::helm_record::InvalidRecord;
 use belay_engine::{annotations::ContainerName, image::ImageRef};
 use belay_render_rules::{chart::ChartWorkload, jobs};
-use k8s_openapi::ByteString;
+use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -16,7 +17,8 @@ use super::{
 };
 use crate::facts::helm::{
     Record,
-    chart::{history_of, readable_objects, workload_as_rendered},
+    chart::{ContainerId, history_of, readable_objects, workload_as_rendered},
+    record,
 };
 
 /// The values and templates of one revision. The values may be secret and must not be printed.
@@ -30,6 +32,8 @@ pub struct Chart {
     pub supplied: Value,
     /// Both together, as the templates saw them.
     pub values: Value,
+    /// The outermost lists among those that may hold an image.
+    pub lists: BTreeSet<Key>,
     pub app_version: String,
     /// The main chart's templates. Helm does not store those of subcharts.
     pub templates: Templates,
@@ -37,6 +41,14 @@ pub struct Chart {
 }
 
 impl Chart {
+    /// Decodes the deployed revision, because a failed one may have other values. If no revision is
+    /// deployed, it takes the newest. `secrets` are Helm's records, newest first.
+    pub fn decode(secrets: &[Secret]) -> Option<Result<(Record, Self), InvalidRecord>> {
+        let secret = secrets.last()?;
+        // The record is decoded twice, because `Record` does not keep the structure of the values.
+        Some(record::decode(secret).and_then(|record| Ok((record, record::decode(secret)?))))
+    }
+
     /// Whether `key` is empty, and a template may take `other` in its place.
     pub fn falls_back(&self, key: &Key, other: &Key) -> bool {
         key.text_in(&self.values).is_empty() && self.templates.reads_together(key, other)
@@ -45,14 +57,6 @@ impl Chart {
     /// Whether the release's values have this key, or a template names it.
     pub fn has_key(&self, key: &Key) -> bool {
         key.value_in(&self.values).is_some() || self.templates.mentions(key)
-    }
-
-    /// Its hooks that have pods. `namespace` is that of the release.
-    pub fn hook_workloads(&self, namespace: &str, prefix: &AnnotationPrefix) -> Vec<ChartWorkload> {
-        let objects = self.hooks.iter().flat_map(|hook| readable_objects(&hook.manifest));
-        objects
-            .filter_map(|object| ChartWorkload::from_object(&object, namespace, prefix))
-            .collect()
     }
 
     /// Whether the chart is known to use anything under this top-level key.
@@ -82,6 +86,11 @@ pub struct ChartContainer {
 }
 
 impl ChartContainer {
+    pub fn id(&self) -> ContainerId<'_> {
+        let Self { kind, workload, name, .. } = self;
+        ContainerId { kind, workload, list: name.list_field(), name: &name.name }
+    }
+
     pub fn is_in_subchart(&self) -> bool {
         self.subchart != Key::default()
     }
@@ -202,6 +211,9 @@ impl From<StoredRelease> for Chart {
         let mut values = defaults.clone();
         merge(&mut values, &supplied);
 
+        let mut leaves = Key::default().leaves(&values);
+        leaves.retain(may_be_about_image);
+
         let files = release.chart.templates.into_iter().flatten().map(|template| {
             let text = String::from_utf8_lossy(&template.data.unwrap_or_default().0).into_owned();
             (template.name, text)
@@ -211,11 +223,19 @@ impl From<StoredRelease> for Chart {
             defaults,
             supplied,
             values,
+            lists: leaves.iter().filter_map(Key::enclosing_list).collect(),
             app_version: app_version.to_owned(),
             templates: Templates::new(files.collect()),
             hooks: release.hooks.unwrap_or_default(),
         }
     }
+}
+
+/// Whether a key has one of the words by which the search recognises an image or its version.
+fn may_be_about_image(key: &Key) -> bool {
+    let text = key.to_string().to_lowercase();
+    let words = ["image", "repo", "tag", "version", "digest", "sha"];
+    words.iter().any(|word| text.contains(word))
 }
 
 fn mapping_or_empty(values: Value) -> Value {

@@ -55,6 +55,15 @@ impl Key {
         last.unwrap_or_default()
     }
 
+    /// The names of the mappings that lead to it, and then its own. A key in a list has none.
+    pub fn names(&self) -> Option<Vec<&str>> {
+        let names = self.0.elements().iter().map(|element| match element {
+            Element::Field(name) => Some(&**name),
+            _ => None,
+        });
+        names.collect()
+    }
+
     /// The outermost list that the key is in.
     pub fn enclosing_list(&self) -> Option<Self> {
         let elements = self.0.elements();

@@ -16,19 +16,18 @@ mod file;
 mod healthy;
 mod installation;
 mod key;
-pub mod running;
+mod lookup;
 mod search;
 mod sharing;
 mod slot;
 mod templates;
 mod wanted;
 
-pub use self::{choice::NamedKey, file::ValuesFile, installation::Installation};
-use self::{
-    key::Key,
-    slot::{Setting, WantedValue},
-    wanted::WantedValues,
+pub use self::{
+    choice::NamedKey, file::ValuesFile, installation::Installation, key::Key, lookup::KeyLookup,
+    slot::Setting,
 };
+use self::{slot::WantedValue, wanted::WantedValues};
 use crate::Error;
 
 /// The result of editing values files in memory.

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::image::{ImageRef, Repository};
+use belay_engine::image::{ImageRef, Repository, has_digest, without_digest};
 
 use super::{
     chart::{Chart, ChartContainer},
@@ -75,9 +75,8 @@ impl<'a> Search<'a> {
     /// Finds the keys that may have set the image. `subcharts` are the keys of all subcharts of the
     /// release.
     pub(super) fn find_candidates(&self, subcharts: &BTreeSet<Key>) -> Candidates {
-        let mut possible = self.keys_in_reach(subcharts);
-        possible.retain(|key| self.may_be_version(key));
-        let readable: Vec<_> = possible.iter().filter(|key| self.may_be_read(key)).collect();
+        let near = self.possible_keys(self.readable_leaves(), subcharts);
+        let readable: Vec<_> = near.iter().filter(|key| self.may_be_read(key)).collect();
         let is_template_clear = self.template_keys.is_some();
 
         let with_version: Vec<_> =
@@ -114,6 +113,8 @@ impl<'a> Search<'a> {
             return self.accept(&other_empty);
         }
 
+        let possible =
+            self.possible_keys(self.container.subchart.leaves(&self.chart.values), subcharts);
         let with_repository = possible.iter().filter(|key| self.has_same_repository(key));
         self.guess(&with_repository.chain(other_empty).collect::<Vec<_>>())
     }
@@ -144,19 +145,32 @@ impl<'a> Search<'a> {
         Candidates { slots, certainty: Certainty::Guessed }
     }
 
-    /// The keys that the container's chart sees. Charts often leave an optional tag out of their
-    /// values, so a tag that only a template names counts too.
-    fn keys_in_reach(&self, subcharts: &BTreeSet<Key>) -> BTreeSet<Key> {
+    /// The values that the template may read. Listing all of them for each of many workloads would
+    /// take a time that grows with the square.
+    fn readable_leaves(&self) -> Vec<Key> {
+        let values = &self.chart.values;
+        let Some(template_keys) = &self.template_keys else {
+            return self.container.subchart.leaves(values);
+        };
+        template_keys.iter().chain(&self.chart.lists).flat_map(|key| key.leaves(values)).collect()
+    }
+
+    /// Those of the `leaves` that the container's chart sees, and that may set a version. Charts
+    /// often leave an optional tag out of their values, so a tag that only a template names counts
+    /// too.
+    fn possible_keys(&self, leaves: Vec<Key>, subcharts: &BTreeSet<Key>) -> BTreeSet<Key> {
         let values = &self.chart.values;
         let subchart = &self.container.subchart;
-        let mut keys = BTreeSet::from_iter(subchart.leaves(values));
+        let mut keys = BTreeSet::from_iter(leaves);
 
         keys.retain(|key| {
             // Helm copies the global values into each subchart, and the original wins.
             let is_copy = key.as_global().is_some_and(|global| global.value_in(values).is_some());
             // The values of any other subchart are out of reach, unless it contains this one.
-            let mut others = subcharts.iter().filter(|other| !subchart.is_within(other));
-            !is_copy && !others.any(|other| key.is_within(other))
+            let mut parents = (0..=key.path().elements().len()).map(|count| key.truncated(count));
+            let is_foreign =
+                parents.any(|parent| subcharts.contains(&parent) && !subchart.is_within(&parent));
+            !is_copy && !is_foreign
         });
         keys.extend(Key::from_names(["global"]).leaves(values));
 
@@ -164,6 +178,7 @@ impl<'a> Search<'a> {
         let beside: Vec<_> = repositories.map(|key| key.parent().child("tag")).collect();
         keys.extend(beside);
         keys.extend(self.template_keys.iter().flatten().cloned());
+        keys.retain(|key| self.may_be_version(key));
         keys
     }
 
@@ -210,8 +225,8 @@ impl<'a> Search<'a> {
 
         let digest_key = if is_digest(key) { Some(key.clone()) } else { self.digest_key(key) };
         let digest = digest_key.map(|key| self.text(&key)).unwrap_or_default();
-        let has_digest = rendered.digest().is_some_and(|full| full.ends_with(&digest));
-        (has_digest && !digest.is_empty()) || self.shown_affixes(key).is_some()
+        let is_rendered = rendered.digest().is_some_and(|full| full.ends_with(&digest));
+        (is_rendered && !digest.is_empty()) || self.shown_affixes(key).is_some()
     }
 
     /// Whether the chart knows the key, but has no value for it, so that a default applies.
@@ -254,8 +269,7 @@ impl<'a> Search<'a> {
     /// The affixes, if the key holds the tag that the chart rendered.
     fn shown_affixes(&self, key: &Key) -> Option<Affixes> {
         let text = self.text(key);
-        let without_digest = text.split('@').next()?;
-        Affixes::between(without_digest, self.rendered_tag()?)
+        Affixes::between(without_digest(&text), self.rendered_tag()?)
     }
 
     fn slot(&self, key: &Key, affixes: Affixes) -> Slot {
@@ -278,7 +292,7 @@ impl<'a> Search<'a> {
 
     /// Finds where a digest can go, if the key `tag` takes the tag.
     fn digest_location(&self, tag: &Key) -> DigestLocation {
-        if self.text(tag).contains('@') {
+        if has_digest(&self.text(tag)) {
             return DigestLocation::AfterTag;
         }
         if let Some(key) = self.digest_key(tag) {

@@ -3,7 +3,7 @@
 //! For `acme/web:v1.2.0-alpine`, one chart takes the whole reference, another the tag, and a third
 //! only `1.2.0`, because its template adds the rest.
 
-use belay_engine::image::Repository;
+use belay_engine::image::{Repository, has_digest, without_digest};
 use belay_ownership::Element;
 use serde_json::Value;
 
@@ -183,7 +183,7 @@ impl Slot {
             key.text_in(if key.value_in(in_files).is_some() { in_files } else { recorded })
         };
         let is_needed = version.is_fixed_tag || version.image.tag().is_none();
-        let has_one = text(&self.key).contains('@');
+        let has_one = has_digest(&text(&self.key));
 
         match &self.form {
             ValueForm::Digest(_) => true,
@@ -219,7 +219,7 @@ impl Slot {
 
 impl Setting {
     /// Returns it as the argument of Helm's `--set-string`.
-    pub(super) fn for_helm(&self) -> String {
+    pub fn for_helm(&self) -> String {
         let mut key = String::new();
         for element in self.key.path().elements() {
             match element {
@@ -268,7 +268,7 @@ pub(super) fn names_repository(value: &str, repository: &Repository) -> bool {
 }
 
 fn without_version(reference: &str) -> &str {
-    let name = reference.split('@').next().unwrap_or_default();
+    let name = without_digest(reference);
     match name.rsplit_once(':') {
         Some((repository, tag)) if !tag.contains('/') => repository,
         _ => name,

@@ -17,6 +17,12 @@ pub struct Templates {
     files: BTreeMap<String, String>,
     /// The texts of `define`, by name.
     definitions: BTreeMap<String, String>,
+    /// The keys that any template names.
+    named_keys: BTreeSet<Key>,
+    /// The last names of the words that occur outside the lines of images, such as `tag`.
+    names_outside_images: BTreeSet<String>,
+    /// The `image:` lines that read each key.
+    image_lines_by_key: BTreeMap<Key, BTreeSet<String>>,
 }
 
 /// The `image:` lines of a template, and the lines of the named templates that those call.
@@ -48,7 +54,28 @@ impl Templates {
                 definitions.insert(name.to_owned(), body.to_owned());
             }
         }
-        Self { files, definitions }
+
+        let mut templates = Self { files, definitions, ..Self::default() };
+        templates.build_indexes();
+        templates
+    }
+
+    /// A chart may have hundreds of workloads, and the search for each key must not read them all.
+    fn build_indexes(&mut self) {
+        let in_images: BTreeSet<_> =
+            self.files.keys().flat_map(|path| self.image_lines(path).lines).collect();
+        let outside = self.lines().filter(|line| !in_images.contains(line)).flat_map(words);
+        let names = outside.filter_map(|word| Some(word.rsplit_once('.')?.1.to_owned()));
+        self.names_outside_images = names.collect();
+
+        self.named_keys = self.lines().flat_map(words).filter_map(key_of).collect();
+
+        let lines = self.files.values().flat_map(|text| text.lines());
+        for line in lines.filter(|line| line.contains("image:")) {
+            for key in actions(line).flat_map(|action| words(action.code)).filter_map(key_of) {
+                self.image_lines_by_key.entry(key).or_default().insert(line.to_owned());
+            }
+        }
     }
 
     fn lines(&self) -> impl Iterator<Item = &str> {
@@ -57,8 +84,8 @@ impl Templates {
 
     /// Whether any template names the key, or a key below it.
     pub fn mentions(&self, key: &Key) -> bool {
-        let mut named = self.files.values().flat_map(|text| words(text)).filter_map(key_of);
-        named.any(|named| named.is_within(key))
+        // The keys below a key follow it directly in their order.
+        self.named_keys.range(key..).next().is_some_and(|named| named.is_within(key))
     }
 
     /// The key from which the template at `path` takes pod annotations, if it has exactly one.
@@ -85,17 +112,9 @@ impl Templates {
     /// Whether a tag goes only into images of this repository. A digest after it would break a
     /// label, or the image of another repository.
     pub fn uses_only_with(&self, tag: &Key, repository: &Key) -> bool {
-        let in_images: BTreeSet<_> =
-            self.files.keys().flat_map(|path| self.image_lines(path).lines).collect();
-        let ending = format!(".{}", tag.name());
-
-        let mut with_a_tag =
-            self.lines().filter(|line| words(line).any(|word| word.ends_with(&ending)));
-        with_a_tag.all(|line| {
-            let is_another_image =
-                line.contains("image:") && line_reads(line, tag) && !line_reads(line, repository);
-            in_images.contains(line) && !is_another_image
-        })
+        let mut images = self.image_lines_by_key.get(tag).into_iter().flatten();
+        !self.names_outside_images.contains(tag.name())
+            && images.all(|line| line_reads(line, repository))
     }
 
     /// Returns the lines that make up the images of the template at `path`.

@@ -14,9 +14,11 @@ use belay_api::{
 use belay_engine::{
     advice::Suggestion,
     history::{images, is_same_tag, label, revision, tag},
+    image::split_digest,
     stored::approved::{Approved, pinned_images},
 };
 use clap::Args;
+use jiff::Timestamp;
 
 use self::start::describe_start;
 use super::{
@@ -29,7 +31,7 @@ use super::{
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
-    facts::{digest::ImageDigest, plan::running_version, snapshot::Snapshot},
+    facts::{digest::ImageDigest, plan::running_version, skipped_hook::Update, snapshot::Snapshot},
     print::plan::{Plan, detail_row, row},
     read::SnapshotParts,
 };
@@ -94,9 +96,17 @@ pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result
     }
     require_need_for_approval(&target, &updates, version, args)?;
 
-    let starts = describe_start(&target, members, version, args.now, session.out.now());
+    let attempt = format!("approve {version} for {}", args.name);
+    target.refuse_skipped_hook(
+        &attempt,
+        version,
+        &Update::from_releases(&target.snapshot, version),
+    )?;
+
+    let now = session.out.now();
+    let starts = describe_start(&target, members, version, args.now, now);
     let prompt = Prompt::unless(args.yes, REFUSAL);
-    if !confirm_plan(&build_plan(&target, &updates, starts), prompt, &args.change, session)? {
+    if !confirm_plan(&build_plan(&target, &updates, starts, now), prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -222,7 +232,7 @@ fn only_waiting_candidate(target: &Target) -> Result<&CandidateStatus, Error> {
 
 fn can_be_approved(snapshot: &Snapshot, candidate: &CandidateStatus) -> bool {
     match candidate.known_gate() {
-        Some(Gate::Approval | Gate::Window) => true,
+        Some(gate) if gate.is_opened_by_approval() => true,
         // During a hold, Belay makes a Release only for a version that will wait for one of those
         // two.
         Some(Gate::Hold) => snapshot.releases.values().any(|release| tag(release) == candidate.tag),
@@ -266,7 +276,7 @@ fn find_release_to_approve<'s>(
     } else if let Some(candidate) = candidate
         && let Some(gate) = &candidate.gate
         && let Some(message) = &candidate.message
-        && !matches!(gate.known(), Some(Gate::Approval | Gate::Window))
+        && !gate.known().is_some_and(Gate::is_opened_by_approval)
     {
         format!("{gate}: {message}")
     } else {
@@ -276,7 +286,12 @@ fn find_release_to_approve<'s>(
 }
 
 /// Describes what `approve` will do. `starts` says when the update will start.
-fn build_plan(target: &Target, updates: &[PendingUpdate<'_>], starts: String) -> Plan {
+fn build_plan(
+    target: &Target,
+    updates: &[PendingUpdate<'_>],
+    starts: String,
+    now: Timestamp,
+) -> Plan {
     let mut rows = Vec::new();
     for PendingUpdate { member, release } in updates {
         let label = label(release).map(|label| format!(" ({label})")).unwrap_or_default();
@@ -293,7 +308,7 @@ fn build_plan(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
     rows.extend(notes_url.map(|url| row("notes", url)));
 
     if let Some(first) = updates.first() {
-        rows.extend(target.rows_about_jobs(tag(first.release)));
+        rows.extend(target.rows_about_jobs(tag(first.release), now));
     }
 
     rows.push(row("starts", starts));
@@ -302,7 +317,7 @@ fn build_plan(target: &Target, updates: &[PendingUpdate<'_>], starts: String) ->
 
 /// An approval names each image with its digest, even if the workload will get only the tag.
 fn describe_approved(image: &str, release: &Release) -> String {
-    let Some((name, digest)) = image.split_once('@') else { return image.to_owned() };
+    let (name, Some(digest)) = split_digest(image) else { return image.to_owned() };
     if images(release).iter().any(|record| record.asked == name) {
         return ImageDigest::Checked(digest).describe_in_full(name);
     }

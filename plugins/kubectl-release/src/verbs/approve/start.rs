@@ -18,7 +18,7 @@ use kube::ResourceExt as _;
 
 use crate::{
     facts::{
-        plan::{gate_after_approval, running_release, running_version},
+        plan::{gate_after_approval, running_release, running_version, why_first_update_waits},
         snapshot::Snapshot,
     },
     verbs::{approval::gated_candidate, target::Target},
@@ -64,6 +64,9 @@ fn remaining_waits(
     if target.why_read_only().is_some() {
         let namespace = &target.snapshot.namespace;
         waits.push(format!("somebody has added {namespace} to writeNamespaces in Belay's values"));
+    }
+    if why_first_update_waits(&target.snapshot, &target.prefix, now).is_some() {
+        waits.push(format!("it has passed the gate {}", Gate::NotChecked));
     }
     for member in members {
         waits.extend(waits_in_status(target, member, version, is_group));
@@ -135,7 +138,8 @@ fn waits_in_status(
     // The approval ends the wait at its own gate. The window, a hold and a rollout in progress each
     // get a clause of their own.
     if let Some(other) = gated_candidate(member, version).and_then(CandidateStatus::known_gate)
-        && !matches!(other, Gate::Approval | Gate::Window | Gate::Hold | Gate::InFlight)
+        && !other.is_opened_by_approval()
+        && !matches!(other, Gate::Hold | Gate::InFlight | Gate::NotChecked)
     {
         waits.push(format!("it has passed the gate {other} on {name}"));
     }

@@ -26,7 +26,10 @@ use super::{
 };
 use crate::{
     Error, ErrorClass,
-    facts::snapshot::{Fact, ListedTarget, NamespacedName, Snapshot, UnknownReason},
+    facts::{
+        failed_mount::may_wait_for_volume,
+        snapshot::{Fact, ListedTarget, NamespacedName, Snapshot, UnknownReason},
+    },
     read::{SnapshotParts, api::api_resource, fleet::Depth, group::SharedFleet},
     verbs::status::refresh::{
         Changes, Rate, Refresh, Signal, Tick, watch_changes, watch_fleet, watch_target,
@@ -309,8 +312,16 @@ impl LivePage {
             || reasons.iter().any(|reason| matches!(reason, Some(UnknownReason::Unreachable(_))))
     }
 
+    /// Whether the page says something about pods that no watch keeps current. An Event about a
+    /// volume changes nothing in its pod.
     fn quotes_pods(&self) -> bool {
-        matches!(&self.data, Some(PageData::Overview(overview)) if overview.quotes_pods())
+        match &self.data {
+            Some(PageData::Overview(overview)) => overview.quotes_pods(),
+            Some(PageData::Target(snapshot)) => {
+                snapshot.pods.items().iter().any(may_wait_for_volume)
+            }
+            None => false,
+        }
     }
 
     fn watch_key(&self) -> WatchKey {

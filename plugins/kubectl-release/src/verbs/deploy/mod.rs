@@ -27,6 +27,7 @@ use crate::{
     cli::change::DryRun,
     facts::{
         plan::{Awaited, Members, Turn, Wish},
+        skipped_hook::Update,
         snapshot::Snapshot,
     },
     print::plan::Plan,
@@ -86,6 +87,13 @@ async fn attempt(
     if forecasts.iter().all(|forecast| changes_nothing(&forecast.choice)) {
         return report_unchanged(target, choice, attempts.deadline, args, session).await.map(Some);
     }
+
+    let updates = members.all.iter().zip(&forecasts).map(|(member, forecast)| Update {
+        member,
+        images: forecast.choice.images.iter().map(String::as_str).collect(),
+    });
+    let attempt = format!("deploy {} to {}", args.tag, args.name);
+    target.refuse_skipped_hook(&attempt, &choice.candidate.tag, &updates.collect::<Vec<_>>())?;
 
     let is_dry_run = args.change.dry_run != DryRun::None;
     let wish = Wish { choice, is_forced: args.force, holds: args.hold };

@@ -44,7 +44,7 @@ pub(super) fn build_plan(
     rows.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
     rows.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
     rows.extend(target.describe_hold().filter(|_| args.hold).map(|hold| row("replaces", hold)));
-    rows.extend(target.rows_about_jobs(version));
+    rows.extend(target.rows_about_jobs(version, members.now));
 
     let starts = match forecasts.iter().find_map(|forecast| forecast.wait) {
         Some(why) => format!("later, because {why}; the request expires after an hour"),

@@ -11,7 +11,7 @@ use crate::{
         helm::{
             Record,
             chart::{self, ParsedManifest},
-            record,
+            k3s, record,
         },
         snapshot::NamespacedName,
     },
@@ -100,6 +100,12 @@ impl<'a> HelmReleaseChecker<'a> {
             .await;
 
         let mut findings = upgrade.findings(&objects, &installed, &errors);
+        // Each fix is an upgrade with `belay`, which the next upgrade of k3s would lack.
+        if k3s::deploys(&secrets) {
+            for finding in &mut findings {
+                finding.fix = None;
+            }
+        }
         for read in &installed {
             // Skip an object that could not be read, or does not exist.
             let Ok(Some(object)) = read else { continue };

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{
-    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, target::TargetStatus,
+    AnnotationPrefix, ReleaseTarget,
+    annotations::{AnnotationKey, Checked},
+    target::TargetStatus,
 };
 use belay_engine::annotations::target_name;
 use futures::{StreamExt as _, stream};
@@ -142,11 +144,18 @@ async fn read_target(
 ) -> Snapshot {
     let parts = SnapshotParts { helm_records: true, ..SnapshotParts::default() };
     let snapshot = cluster.read_snapshot(namespace, name, parts).await;
-    if TargetSummary::from_status(snapshot.status()).is_ready() {
+    let prefix = snapshot.prefix(None);
+    let may_wait = snapshot.live(&prefix).is_some_and(|live| {
+        live.helm_release().is_some()
+            && live.annotation(&prefix, AnnotationKey::Release).is_none()
+            && live.checked(&prefix) != Some(Checked::NoHook)
+    });
+    if TargetSummary::from_status(snapshot.status()).is_ready() && !may_wait {
         return snapshot;
     }
 
-    // Only a target that is not Ready needs its pods and its history for the diagnosis.
+    // Only a target that is not Ready needs its pods and its history for the diagnosis. Whether a
+    // first update waits depends on its group.
     let parts = SnapshotParts {
         replica_sets: true,
         pods: true,

@@ -167,6 +167,7 @@ fn build_plan(target: &Target) -> Plan {
         );
         rows.push(row("warning", text));
     }
+    rows.extend(row_about_migration(target));
     if !target.snapshot.rollbacks.values().all(has_ended) {
         rows.push(row("warning", "a Rollback is under way and will not be finished"));
     }
@@ -187,6 +188,16 @@ fn build_plan(target: &Target) -> Plan {
         rows.push(row("hint", text));
     }
     target.plan("Leave", rows)
+}
+
+/// With `before`, the chart's own hook runs only at an install. So nothing would migrate any more.
+fn row_about_migration(target: &Target) -> Option<Row> {
+    let template = target.migration_template()?;
+    let text = format!(
+        "Belay no longer runs the migration {template} for it, and a hook that runs only at an \
+         install does not migrate: make that hook run at each upgrade too, with pre-upgrade"
+    );
+    Some(row("warning", text))
 }
 
 /// Where the operator may not write, it cannot end its pause, and no status shows that afterwards.

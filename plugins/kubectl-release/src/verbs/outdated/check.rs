@@ -11,8 +11,10 @@ use crate::{
     Console, Error, Exit,
     connect::Cluster,
     facts::{
+        helm::k3s,
         obstacle::{note_message, why_read_only},
         outdated::{ImageUse, Support},
+        plan::why_first_update_waits,
         snapshot::{Fact, Snapshot},
         summary::TargetSummary,
     },
@@ -33,14 +35,22 @@ pub(super) async fn run(
     check_settings(used, prefix, cluster, failure.clone())?;
 
     let target = quote(&used.setup.target);
-    let parts = SnapshotParts { lease: true, ..SnapshotParts::default() };
+    let parts = SnapshotParts { helm_records: true, ..SnapshotParts::for_plan() };
     let mut polls = tokio::time::interval(POLL_INTERVAL);
     loop {
         polls.tick().await;
         let snapshot = cluster.read_snapshot(&used.namespace, &used.setup.target, parts).await;
+        if k3s::deploys(snapshot.helm_records.items()) {
+            return Err(followed_under_k3s(used, cluster));
+        }
         let is_missing = matches!(snapshot.target, Fact::Known(None));
         if !is_missing || deadline.has_passed() {
             cluster.require_target(&snapshot, Some(prefix)).await?;
+        }
+
+        if let Some(why) = why_first_update_waits(&snapshot, prefix, out.now()) {
+            let steps = cluster.kubectl(format!("release outdated {workload}"));
+            return Err(failure.with_cause(why).with_hint(steps));
         }
 
         match judge(&snapshot, used.setup.is_manual()) {
@@ -56,6 +66,13 @@ pub(super) async fn run(
     let status = cluster.kubectl(format!("release status {target}"));
     out.print_line(format!("Belay follows {workload}. See `{status}`"))?;
     Ok(Exit::Done)
+}
+
+pub(super) fn followed_under_k3s(used: &ImageUse, cluster: &Cluster) -> Error {
+    Error::other(format!("Belay follows {}, and must not", used.workload()))
+        .with_cause(k3s::DANGER)
+        .with_hint(cluster.kubectl(format!("release leave {}", quote(&used.setup.target))))
+        .with_hint(k3s::AFTER_LEAVING)
 }
 
 /// Explains `failure` and returns it, unless the workload has settings with which Belay deploys.

@@ -28,7 +28,7 @@ pub(super) fn remove_policies(members: &[&ImageUse], cluster: &Cluster) -> Optio
 }
 
 /// Until Belay's first update, `belay` lets the file's image pass, which may be far behind. The
-/// steps for Helm name the running tag in their upgrade.
+/// steps for Helm put the running tag into the values.
 pub(super) fn write_running_tag(used: &ImageUse, advice: &Advice) -> Option<Step> {
     let setup = &used.setup;
     let has_file = setup.is_applied_by_kubectl || setup.keel_policy.is_some();

@@ -1,4 +1,5 @@
-//! The choices for a hook that runs the image. Belay's updates would skip it, and it may migrate.
+//! The choices for a hook or a Job that runs the image. Belay's updates would skip it, and it may
+//! migrate.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use belay_render_rules::{
 };
 
 use super::step::{Step, name_all};
-use crate::facts::outdated::{Advice, ImageUse};
+use crate::facts::outdated::{Advice, ImageUse, Support};
 
 /// A CronJob's name has at most 52 characters. This leaves room for `-migration`.
 const MAX_NAME_CHARS: usize = 42;
@@ -24,21 +25,30 @@ pub(super) struct HookChoice {
     pub migration: String,
 }
 
-/// Asks the rules of `belay` whether the `members` would skip one of the `hooks` once they have the
-/// advised settings. Returns `None` if not, or if their settings show a choice already.
+/// Asks the rules of `belay` whether the `members` would skip a hook or a Job of the chart once they
+/// have the advised settings. Returns `None` if not, or if their settings show a choice already.
 pub(super) fn find(
     members: &[&ImageUse],
     advice: &Advice,
-    hooks: &[ChartWorkload],
+    in_chart: &[ChartWorkload],
     prefix: &AnnotationPrefix,
 ) -> Option<HookChoice> {
     let used = members.first()?;
     let workload = as_followed(used, members, advice);
-    if workload.leaves_migrations_to_a_person() && !advice.is_manual() {
+    // For a commit, the steps choose the mode manual themselves, so that is no answer yet.
+    let is_advised = advice.is_manual() && used.support != Support::Followed;
+    if workload.leaves_migrations_to_a_person() && !is_advised {
         return None;
     }
 
-    let chart = Chart { workloads: hooks, prefix, release: None, applier: Applier::Helm };
+    // The first update also waits for a Job of which `belay` cannot tell whether it runs again.
+    let mut jobs = in_chart.to_vec();
+    jobs.retain(|job| job.runs != Runs::Always);
+    for job in jobs.iter_mut().filter(|job| job.runs == Runs::AsJob) {
+        job.runs = Runs::AsNewJob;
+    }
+
+    let chart = Chart { workloads: &jobs, prefix, release: None, applier: Applier::Helm };
     let skipped = chart.skipped_hooks(&workload);
     if skipped.is_empty() {
         return None;
@@ -48,10 +58,13 @@ pub(super) fn find(
     let name = format!("{name:.MAX_NAME_CHARS$}");
     let migration = format!("{}-migration", name.trim_end_matches(['-', '.']));
     let before = prefix.key(AnnotationKey::Before);
+    let is_hook =
+        jobs.iter().any(|job| job.runs == Runs::AtUpgrades && workload.shares_image_with(job));
+    let (all, noun) = if is_hook { ("Helm hooks", "hook") } else { ("Jobs of the chart", "Job") };
     let text = format!(
-        "Belay's updates run no Helm hooks, so choose what becomes of {}. The steps below let Belay \
-         run it as a migration before each update. For that, keep the hook only for the first \
-         install, and add this template to the chart. Complete it with the spec of the hook's Job, \
+        "Belay's updates run no {all}, so choose what becomes of {}. The steps below let Belay \
+         run it as a migration before each update. For that, keep the {noun} only for the first \
+         install, and add this template to the chart. Complete it with the spec of that Job, \
          without Belay's annotations:",
         name_all(skipped)
     );
@@ -68,16 +81,16 @@ pub(super) fn find(
     .map(str::to_owned);
 
     let other_choices = vec![
-        format!("If Helm should run the hook, {}.", chart.how_to_deploy_with_helm(&workload)),
+        format!("If Helm should run the {noun}, {}.", chart.how_to_deploy_with_helm(&workload)),
         format!(
-            "If no version needs the hook, add `{}: {}`.",
+            "If no version needs the {noun}, add `{}: {}`.",
             prefix.key(AnnotationKey::Hooks),
             Hooks::Skip.as_str()
         ),
     ];
     let step = Step::new(text, template)
         .then(
-            format!("Or leave the hook as it is, and leave out {before} and migrations below:"),
+            format!("Or leave the {noun} as it is, and leave out {before} and migrations below:"),
             [],
         )
         .with_list(other_choices);

@@ -3,23 +3,25 @@
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use belay_engine::annotations::AGREED_SETTINGS;
+use belay_render_rules::chart::ChartWorkload;
 
 use super::{
-    first_steps, group_steps,
+    check, first_steps, group_steps,
     hook_step::{self, HookChoice},
     operator_steps::OperatorSteps,
     step::{Step, name_all},
-    values_step,
+    values_step::ChartKeys,
 };
 use crate::{
     Console, Error,
     connect::Cluster,
     facts::{
+        helm::{command::upgrade_with_belay, k3s, review::chart_workloads},
         outdated::{Advice, GroupChoice, ImageUse, Members, RegistryNeeds, SharedGroup, Support},
         setup::applied::pipe_through_belay,
         values::{
-            chart,
-            running::{pod_annotations_key, values_that_keep},
+            KeyLookup,
+            chart::{self, Chart},
         },
     },
     print::Line,
@@ -41,6 +43,7 @@ const PROXY_REMARK: &str = "This command uses a proxy. If the cluster needs one 
     and registry.allow in Belay's values. Otherwise, a registry with a private address needs \
     allowHosts.";
 
+#[expect(clippy::struct_excessive_bools, reason = "these facts are independent")]
 pub(super) struct Steps<'a> {
     /// The workload that the person has named.
     used: &'a ImageUse,
@@ -56,10 +59,13 @@ pub(super) struct Steps<'a> {
     is_operator_known: bool,
     /// Whether the registry has shown all that the operator needs.
     are_needs_known: bool,
-    /// The values with which Helm keeps the running versions, if their keys are known.
-    running_tags: Option<Vec<String>>,
-    /// Each member, with the key of its pod annotations if that is known.
-    annotation_keys: Vec<(String, Option<String>)>,
+    keys: ChartKeys,
+    /// Whether k3s or RKE2 deploys its Helm release.
+    is_from_k3s: bool,
+    /// The settings that its Helm release needs besides the advised ones.
+    additions: Vec<(AnnotationKey, String)>,
+    /// Whether Belay follows the members already, but their Helm release is not ready for updates.
+    needs_upgrade: bool,
     /// The choices for a hook that Belay's updates would skip.
     for_hook: Option<Step>,
 }
@@ -72,10 +78,12 @@ impl<'a> Steps<'a> {
         prefix: &'a AnnotationPrefix,
         cluster: &'a Cluster,
     ) -> Self {
-        // A person who has tried settings in the mode `observe` wants to keep those.
+        // A person who has chosen settings, even in the mode `observe`, wants to keep those.
         let needs_group = used.support == Support::NeedsGroup;
         let lacks_only_group = needs_group && used.setup.setting(AnnotationKey::Repo).is_some();
-        if (used.support == Support::Observed && !advice.is_manual()) || lacks_only_group {
+        if used.support == Support::Followed {
+            advice = Advice { settings: used.setup.settings.clone(), remarks: Vec::new() };
+        } else if (used.support == Support::Observed && !advice.is_manual()) || lacks_only_group {
             let mut settings = used.setup.settings.clone();
             settings.retain(|(key, _)| SOURCE_KEYS.contains(key));
             advice = Advice { settings, remarks: Vec::new() };
@@ -102,7 +110,7 @@ impl<'a> Steps<'a> {
             Some(GroupChoice::Own { .. } | GroupChoice::Together(_)) | None => {}
         }
 
-        let annotation_keys = members.all.iter().map(|member| (member.workload(), None)).collect();
+        let keys = ChartKeys::unknown(&members.all);
         Self {
             used,
             members,
@@ -113,8 +121,10 @@ impl<'a> Steps<'a> {
             for_operator: Vec::new(),
             is_operator_known: false,
             are_needs_known: false,
-            running_tags: None,
-            annotation_keys,
+            keys,
+            is_from_k3s: false,
+            additions: Vec::new(),
+            needs_upgrade: false,
             for_hook: None,
         }
     }
@@ -131,7 +141,7 @@ impl<'a> Steps<'a> {
         self.fit_to_release().await;
 
         let members = &self.members.all;
-        let has_migration = self.advice.setting(AnnotationKey::Before).is_some()
+        let has_migration = self.for_hook.is_some()
             || members.iter().any(|member| member.setup.setting(AnnotationKey::Before).is_some());
         let steps =
             OperatorSteps { used, members, needs, has_migration, prefix, flags: &cluster.flags };
@@ -161,35 +171,63 @@ impl<'a> Steps<'a> {
     async fn fit_to_release(&mut self) {
         let Self { used, prefix, cluster, .. } = *self;
         let Some(release) = &used.setup.helm_release else { return };
-        if used.support == Support::Followed {
+        let is_followed = used.support == Support::Followed;
+        let records = cluster.read_helm_records(&used.namespace, release).await.unwrap_or_default();
+        self.is_from_k3s = k3s::deploys(&records);
+        // The steps for the workloads that are left behind cover the whole release.
+        if is_followed && !self.members.left_behind.is_empty() {
             return;
         }
-        let Ok((record, chart)) = cluster.read_chart(release).await else {
-            let remark = "The Helm release could not be read, so the steps do not cover its hooks.";
-            self.advice.remarks.push(remark.to_owned());
-            return;
-        };
+        self.needs_upgrade = is_followed && self.members.lack_check();
 
+        let Some(Ok((record, chart))) = Chart::decode(&records) else {
+            let remark = "The Helm release could not be read, so the steps do not cover its hooks.";
+            if !is_followed || self.needs_upgrade {
+                self.advice.remarks.push(remark.to_owned());
+            }
+            return self.allow_to_differ(&[]);
+        };
         let containers = chart::containers(&record);
         let members = &self.members.all;
-        self.running_tags = values_that_keep(members, &chart, &containers);
-        self.annotation_keys = members
-            .iter()
-            .map(|member| (member.workload(), pod_annotations_key(member, &chart, &containers)))
-            .collect();
+        self.keys = ChartKeys::find(members, &KeyLookup::new(&chart, &containers));
 
         let mut group = members.clone();
         group.extend(self.shared_group.as_ref().map(|shared| shared.member));
-        let hooks = chart.hook_workloads(&record.namespace, prefix);
+        let in_chart = chart_workloads(&record, &[], prefix);
         if let Some(HookChoice { step, migration }) =
-            hook_step::find(&group, &self.advice, &hooks, prefix)
+            hook_step::find(&group, &self.advice, &in_chart, prefix)
         {
             self.for_hook = Some(step);
-            self.advice.settings.push((AnnotationKey::Before, migration));
+            self.additions.push((AnnotationKey::Before, migration));
+            self.needs_upgrade = is_followed;
         }
+
+        self.allow_to_differ(&in_chart);
+    }
+
+    fn allow_to_differ(&mut self, in_chart: &[ChartWorkload]) {
+        let key = AnnotationKey::MayDiffer;
+        let staying = self.members.find_staying(in_chart);
+        let has_upgrade = self.used.support != Support::Followed || self.needs_upgrade;
+        if staying.is_empty() || !has_upgrade {
+            return;
+        }
+
+        let present = self.used.setup.setting(key);
+        let all: Vec<_> = present.into_iter().chain(staying.iter().map(String::as_str)).collect();
+        self.additions.push((key, all.join(",")));
+        self.advice.remarks.push(format!(
+            "The same image runs in {}, which Belay will not update. The setting {key} lets that \
+             stay on the chart's version.",
+            name_all(staying)
+        ));
     }
 
     pub(super) fn print(&self, out: &mut Console) -> Result<(), Error> {
+        if self.is_from_k3s && self.used.support == Support::Followed {
+            return Err(check::followed_under_k3s(self.used, self.cluster));
+        }
+
         out.print_line("")?;
         if let Some(why) = self.describe_why_no_steps() {
             return Ok(out.print_line(Line::from(why).with_hanging_indent(0))?);
@@ -209,9 +247,12 @@ impl<'a> Steps<'a> {
             self.members.all.iter().any(|member| member.setup.keel_policy.is_some());
         match &self.used.support {
             Support::Impossible(why) => Some(format!("Belay cannot update {workload} ({why}).")),
+            _ if self.is_from_k3s => {
+                Some(format!("Belay must not update {workload}: {}.", k3s::DANGER))
+            }
             // Without the operator's settings, nothing shows that it lacks anything.
             Support::Followed if self.is_operator_known && !self.for_operator.is_empty() => None,
-            Support::Followed if has_keel_policy => None,
+            Support::Followed if has_keel_policy || self.needs_upgrade => None,
             Support::Followed => {
                 let status = self.cluster.kubectl("release status");
                 Some(match self.describe_left_behind() {
@@ -288,7 +329,7 @@ impl<'a> Steps<'a> {
         steps.extend(self.for_operator.iter().cloned());
         steps.extend(self.before_joining());
         match self.used.support {
-            Support::Followed => {}
+            Support::Followed => steps.extend(self.completion()),
             Support::Observed if !self.advice.is_manual() => steps.extend(self.end_of_observing()),
             _ => steps.extend(self.first_settings()),
         }
@@ -319,7 +360,7 @@ impl<'a> Steps<'a> {
         let setup = &self.used.setup;
         let is_in_chart = |key| setup.helm_release.is_some() && setup.in_chart.contains(&key);
         let mut steps = Vec::from_iter(self.adoption(|member| member.support.is_set_up()));
-        let additions = if self.has_additions() { Some(self.values()) } else { None };
+        let additions = self.values(if self.has_additions() { &self.advice.settings } else { &[] });
 
         let end_of_mode = self.remove([AnnotationKey::Mode]);
         match &setup.helm_release {
@@ -345,7 +386,9 @@ impl<'a> Steps<'a> {
                 let remove = self.remove([AnnotationKey::Mode].into_iter().chain(keys));
                 let text =
                     "End the mode observe, and remove these settings, so that Helm can own them:";
-                steps.extend([Step::new(text, [remove]), self.values(), self.upgrade(release)]);
+                steps.push(Step::new(text, [remove]));
+                steps.extend(self.values(&self.advice.settings));
+                steps.push(self.upgrade(release));
             }
             None => steps.push(Step::new(
                 "End the mode observe. If a file describes the workload, add the other annotations \
@@ -367,9 +410,8 @@ impl<'a> Steps<'a> {
             }
             let is_complete = setup.in_chart.contains(&AnnotationKey::Repo)
                 && self.used.support != Support::NeedsGroup;
-            if self.advice.is_manual() || self.has_additions() || !is_complete {
-                steps.push(self.values());
-            }
+            let lacks_settings = self.advice.is_manual() || self.has_additions() || !is_complete;
+            steps.extend(self.values(if lacks_settings { &self.advice.settings } else { &[] }));
             steps.push(self.upgrade(release));
         } else {
             steps.push(Step::new(
@@ -381,9 +423,16 @@ impl<'a> Steps<'a> {
         steps
     }
 
+    /// The steps for a Helm release whose workloads have their settings already.
+    fn completion(&self) -> Vec<Step> {
+        let release = self.used.setup.helm_release.as_ref().filter(|_| self.needs_upgrade);
+        let Some(release) = release else { return Vec::new() };
+        self.values(&[]).into_iter().chain([self.upgrade(release)]).collect()
+    }
+
     /// Whether the steps add settings that a workload with a source may still lack.
     fn has_additions(&self) -> bool {
-        self.shared_group.is_some() || self.members.all.len() > 1 || self.for_hook.is_some()
+        self.shared_group.is_some() || self.members.all.len() > 1 || !self.additions.is_empty()
     }
 
     /// The step with `adopt`, if one of the chosen members needs it.
@@ -427,35 +476,19 @@ impl<'a> Steps<'a> {
         ))
     }
 
-    fn values(&self) -> Step {
-        values_step::build(&self.annotation_keys, &self.advice, self.prefix)
+    fn values(&self, settings: &[(AnnotationKey, String)]) -> Option<Step> {
+        let tag = self.used.question.as_ref().map_or("", |question| question.tag());
+        self.keys.build_step(&[settings, &self.additions].concat(), tag, self.prefix)
     }
 
+    /// One upgrade by hand would let Belay's updates start, although the pipeline cannot keep them.
     fn upgrade(&self, release: &str) -> Step {
-        let tag = self.used.question.as_ref().map_or("", |question| question.tag());
-        let placeholder = [format!("KEY={tag}")];
-        let values = self.running_tags.as_deref().unwrap_or(&placeholder);
-
-        let mut command = format!("upgrade {} CHART -f VALUES", quote(release));
-        for value in values {
-            command = format!("{command} --set-string {}", quote(value));
-        }
-        command.push_str(" --post-renderer belay");
-        if *self.prefix != AnnotationPrefix::default() {
-            command = format!("{command} --post-renderer-args=--annotation-prefix={}", self.prefix);
-        }
-        command = format!("{command} -n {}", quote(&self.used.namespace));
-
-        let key_remark = if self.running_tags.is_none() {
-            " KEY is the chart's key for it, such as image.tag."
-        } else {
-            ""
-        };
-        let text = format!(
-            "Upgrade with your usual chart, values and options, and from now on always with the \
-             program belay. This time, also name the running tag, because your file may have an \
-             older one.{key_remark} For Helm 4, first run `belay install-plugin`:"
-        );
+        let text = "Add the program belay to whatever deploys this release, such as your CI job, \
+            and let that upgrade it. Every later upgrade needs belay too, so one by hand is not \
+            enough. k3s, RKE2 and werf cannot run belay, so stop here if one of them deploys it. \
+            For Helm 4, the job must first run `belay install-plugin`. With its usual chart, values \
+            and options, the job's command becomes:";
+        let command = upgrade_with_belay(release, &self.used.namespace, &[], self.prefix);
         Step::new(text, [self.cluster.flags.helm(command)])
     }
 

@@ -4,7 +4,11 @@
 //! as `1.4.2, 0b3e8d1`.
 
 use belay_api::{Release, target::ProgressingReason};
-use belay_engine::{history::open_activation, version::VersionId};
+use belay_engine::{
+    history::open_activation,
+    image::{digest_of, split_digest},
+    version::VersionId,
+};
 
 use super::view::TargetView;
 use crate::{
@@ -79,10 +83,10 @@ impl TargetView<'_> {
 
         let image = &container.image;
         // The version of a fixed tag is its digest, which gets a label.
-        if let Some((name, _)) = image.split_once('@')
+        if let (name, Some(_)) = split_digest(image)
             && VersionId::from(running.as_str()).is_digest()
         {
-            let digest = running.split_once('@').map_or("", |(_, digest)| digest);
+            let digest = digest_of(&running).unwrap_or_default();
             let short = format!("{name}@{digest}");
             return self.append_label(&running, if options.is_wide { image } else { &short });
         }

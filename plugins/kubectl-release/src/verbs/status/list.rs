@@ -4,9 +4,13 @@ use std::{collections::BTreeSet, mem};
 
 use belay_api::{
     AnnotationPrefix, NextStep,
+    annotations::Checked,
     target::{Gate, UpdateStep},
 };
-use belay_engine::advice::{Placeholders, Suggestion};
+use belay_engine::{
+    advice::{Placeholders, Suggestion},
+    annotations::Migrator,
+};
 use belay_ownership::Identity;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -22,7 +26,7 @@ use super::{
 use crate::{
     Cluster, Error,
     facts::{
-        helm::{DeclaredImage, RELEASE_NAME},
+        helm::DeclaredImage,
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
         obstacle::{StuckRelease, why_read_only},
         snapshot::{Fact, Fleet, ListedTarget, NamespacedName, prefix_of},
@@ -126,6 +130,7 @@ fn gate_label(gate: Gate) -> &'static str {
         Gate::Age => "age",
         Gate::Window => "window",
         Gate::Range => "range",
+        Gate::NotChecked => "unchecked",
         Gate::WaitingForGroup => "group",
         Gate::WaitingForMigration => "migration",
         Gate::Blocked | Gate::FailedElsewhere => "blocked",
@@ -159,8 +164,8 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
         let in_table = waiting_version(listed, &summary, options).filter(|_| shows_wanted);
         for version in newer_versions(listed, options) {
             if version.gate == Gate::Approval {
-                let approve = command(Suggestion::for_version(NextStep::Approve, &version.tag));
-                notes.push(format!("{heading} {}; run: {approve}", version.line));
+                let next = command(step_for_approval(listed, &version.tag, options));
+                notes.push(format!("{heading} {}; run: {next}", version.line));
             } else if needs_person(version.gate) || in_table.as_ref() != Some(&version) {
                 notes.push(format!("{heading} {}", version.line));
             }
@@ -178,6 +183,16 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
         }
     }
     notes
+}
+
+/// `approve` refuses to skip a hook. A list does not read enough to tell what to do instead.
+fn step_for_approval(listed: &ListedTarget, tag: &str, options: &DisplayOptions) -> Suggestion {
+    let prefix = prefix_of(&listed.target.value, options.prefix_flag.as_ref());
+    let has_hook = listed.live().is_some_and(|live| {
+        live.checked(&prefix) == Some(Checked::Hook)
+            && live.migrator(&prefix) == Some(Migrator::Helm)
+    });
+    if has_hook { NextStep::Why.into() } else { Suggestion::for_version(NextStep::Approve, tag) }
 }
 
 /// Says what is wrong with the pods, which STATUS may not show. That a rollout lacks as many pods
@@ -279,7 +294,7 @@ fn image_cell(container: &LiveContainer, serving: Option<&[String]>) -> String {
 }
 
 fn helm_release_cell(live: &LiveWorkload) -> Line {
-    live.annotations.get(RELEASE_NAME).cloned().unwrap_or_default().into()
+    live.helm_release().unwrap_or_default().to_owned().into()
 }
 
 fn chart_tag_cell(chart: &DeclaredImage) -> Line {

@@ -28,7 +28,7 @@ use crate::{
         diagnosis::Diagnosis,
         obstacle::why_read_only,
         snapshot::{Fact, Outage, Snapshot},
-        state::PodCount,
+        state::{FailingMember, PodCount, State},
         summary::TargetSummary,
     },
     print::object,
@@ -160,13 +160,16 @@ pub(super) async fn run(
         let is_resuming = args.until != Some(Until::Held)
             && started.elapsed() < RESUME_GRACE
             && view.predates_resume(&cluster).await;
-        let mut ending =
-            if is_resuming { None } else { decide_ending(&view, awaited.as_mut(), deadline, args) };
+        let now = session.out.now();
+        let mut ending = if is_resuming {
+            None
+        } else {
+            decide_ending(&view, awaited.as_mut(), deadline, now, args)
+        };
         let has_failed = ending.as_ref().is_some_and(|ending| ending.exit == Exit::Bad);
         if has_failed && view.predates_listing(&cluster).await {
             ending = None;
         }
-        let now = session.out.now();
         let member = view.failing_member(now);
         if deadline == Deadline::Passed && ending.is_none() {
             let diagnosis = view.diagnosis(&args.display_options(session));
@@ -311,6 +314,7 @@ fn decide_ending(
     view: &TargetView<'_>,
     awaited: Option<&mut AwaitedVersion>,
     deadline: Deadline,
+    now: Timestamp,
     args: &StatusArgs,
 ) -> Option<Ending> {
     // Do not end on a status that describes a previous image.
@@ -326,6 +330,9 @@ fn decide_ending(
             let is_ready = exit == Exit::Done && args.until == Some(Until::Ready);
             if is_ready && pods.is_some_and(PodCount::are_too_few) {
                 return None;
+            }
+            if is_ready && let Some(member) = view.failing_member(now) {
+                return end_beside(&member).filter(|_| view.snapshot.outage().is_none());
             }
 
             let why = why_read_only(&view.status).filter(|_| exit == Exit::Bad);
@@ -344,6 +351,17 @@ fn decide_ending(
         return None;
     }
     Some(ending)
+}
+
+/// Ends the wait for a target that is ready, while another member of its group is not. A job takes
+/// exit code 0 to mean that the application works.
+fn end_beside(member: &FailingMember) -> Option<Ending> {
+    match member.assessment.state {
+        State::Outage => Some(Ending { exit: Exit::Bad, notes: Vec::new() }),
+        // Its pods may recover before that is an outage.
+        State::Failing => None,
+        _ => Some(Ending { exit: Exit::Done, notes: vec![format!("note: {member}")] }),
+    }
 }
 
 /// Returns the exit code if the target's state ends the watch.
@@ -407,6 +425,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::facts::state::Assessment;
 
     fn summary(word: &str, progressing: Option<&str>) -> TargetSummary {
         let condition = |kind: &str, status: &str, reason: &str| -> Value {
@@ -444,6 +463,20 @@ mod tests {
         #[case] expected: Option<Exit>,
     ) {
         assert_eq!(exit_code(&summary(word, progressing), until), expected);
+    }
+
+    #[rstest]
+    #[case(State::Outage, Some(Exit::Bad))]
+    #[case(State::Failing, None)]
+    #[case(State::Stalled, Some(Exit::Done))]
+    fn a_target_is_not_ready_while_the_pods_of_another_member_fail(
+        #[case] state: State,
+        #[case] expected: Option<Exit>,
+    ) {
+        let assessment = Assessment { state, line: String::new(), pods: None };
+        let member = FailingMember { name: "worker".to_owned(), assessment };
+
+        assert_eq!(end_beside(&member).map(|ending| ending.exit), expected);
     }
 
     #[rstest]

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use crate::{
     facts::{
         chain::Chain,
-        diagnosis::{Diagnosis, describe_pod_cause},
+        diagnosis::Diagnosis,
+        pod_findings::describe_pod_cause,
         snapshot::{Fact, ListedTarget, Snapshot},
         state::{PodCount, State},
     },

@@ -9,7 +9,7 @@ use crate::{
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
         state::{
             Assessment, FailingMember, State,
-            words::{describe_conditions, describe_gate, describe_progress},
+            words::{describe_conditions, describe_progress, phrase_of},
         },
     },
     print::Icon,
@@ -168,7 +168,7 @@ fn heading_of_state(state: State) -> &'static str {
 
 fn heading(cause: &Cause, diagnosis: &Diagnosis) -> String {
     let text = match &cause.origin {
-        CauseOrigin::Candidate { tag, gate } => return format!("{tag} {}", describe_gate(*gate)),
+        CauseOrigin::Candidate { tag, gate } => return format!("{tag} {}", phrase_of(*gate)),
         CauseOrigin::Progress => return sentence(&describe_progress(cause.reason.parse().ok())),
         CauseOrigin::Stall => "Updates have stopped",
         CauseOrigin::StartingPods => "The pods are not available yet",

@@ -14,7 +14,7 @@ use crate::{
         plan::running_release,
         state::{
             needs_person,
-            words::{describe_gate, why_it_waits},
+            words::{phrase_of, why_it_waits},
         },
     },
     print::Icon,
@@ -60,7 +60,7 @@ impl PageInputs<'_> {
             };
             versions.push(WaitingVersion {
                 tag: candidate.tag.clone(),
-                gate: Badge::new(icon, describe_gate(gate.known())),
+                gate: Badge::new(icon, phrase_of(gate.known())),
                 message: sentence(&why_it_waits(status, &candidate.tag, self.options.now)),
                 notes: links.notes_url(&candidate.tag),
                 comparison: active_tag.and_then(|from| links.comparison_url(from, &candidate.tag)),

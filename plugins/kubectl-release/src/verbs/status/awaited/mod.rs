@@ -20,7 +20,7 @@ use belay_api::{
 use belay_engine::{
     annotations::Source,
     history::{self, has_finished_rollout, images, is_same_tag, must_roll_back, open_activation},
-    image::ImageRef,
+    image::{ImageRef, digest_of},
     order::Order,
     stored::digests::Digests,
     version::VersionId,
@@ -564,7 +564,7 @@ impl AwaitedVersion {
 
 /// Returns the tag or digest in the value of `--for`, which may also be a whole image.
 fn extract_tag_or_digest(given: &str) -> String {
-    if let Some((_, digest)) = given.rsplit_once('@')
+    if let Some(digest) = digest_of(given)
         && digest.starts_with("sha256:")
     {
         return digest.to_owned();

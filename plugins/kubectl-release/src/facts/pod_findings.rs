@@ -15,8 +15,9 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use crate::facts::{
+    failed_mount,
     live::parse_workload,
-    obstacle::{TroubledPod, is_owned_by_replica_set, note_message},
+    obstacle::{TroubledPod, is_owned_by_replica_set, newest_pods, note_message},
     pods::followed_names,
     snapshot::Snapshot,
 };
@@ -35,15 +36,23 @@ pub struct PodFindings {
     pub troubled: Option<TroubledPod>,
     /// What the operator has noted, if the pods could not be read.
     noted: Option<String>,
+    /// Whether `cause` quotes an Event about a volume.
+    cannot_mount: bool,
 }
 
 impl PodFindings {
-    pub(super) fn new(snapshot: &Snapshot, prefix: &AnnotationPrefix, now: Timestamp) -> Self {
+    pub fn new(snapshot: &Snapshot, prefix: &AnnotationPrefix, now: Timestamp) -> Self {
         let note = |note| snapshot.status().and_then(|status| note_message(status, note));
         let rollout = rollout_facts(snapshot, prefix).unwrap_or_default();
         let is_known = note(Note::CrashLoop).or(note(Note::PodProblem)).is_some();
         let min_uptime = is_known.then_some(Timings::default().early_failure_after);
         let cause = find_cause(&rollout, &followed_names(snapshot), min_uptime, now);
+
+        // Without the Event, the engine can only list the volumes that may be the cause.
+        let has_fault = cause.as_ref().is_some_and(PodCause::is_fault);
+        let mount_failure = find_mount_failure(snapshot).filter(|_| !has_fault);
+        let cannot_mount = mount_failure.is_some();
+        let cause = mount_failure.or(cause);
 
         let mut troubled = TroubledPod::find_all(snapshot).into_iter();
         let troubled = match cause.as_ref().and_then(PodCause::container) {
@@ -55,12 +64,12 @@ impl PodFindings {
         };
 
         let noted = note(Note::PodProblem).filter(|_| rollout.pods.is_none()).map(str::to_owned);
-        Self { rollout, cause, troubled, noted }
+        Self { rollout, cause, troubled, noted, cannot_mount }
     }
 
     /// The cause, if Kubernetes reports an error.
     pub fn fault(&self) -> Option<&PodCause> {
-        self.cause.as_ref().filter(|cause| cause.is_fault())
+        self.cause.as_ref().filter(|cause| cause.is_fault() || self.cannot_mount)
     }
 
     pub fn has_fault(&self) -> bool {
@@ -105,7 +114,7 @@ impl PodFindings {
     }
 
     /// Adds the followed container that is unready to a text about the troubled pod's sidecar.
-    pub(super) fn with_unready(&self, text: String) -> String {
+    pub fn with_unready(&self, text: String) -> String {
         match self.cause.as_ref().and_then(PodCause::container) {
             Some(failing) => failing.with_unready(text),
             None => text,
@@ -123,7 +132,7 @@ impl PodFindings {
     }
 
     /// What a rollout waits for, if that is not a new pod.
-    pub(super) fn describe_wait_for_new_pod(&self) -> Option<String> {
+    pub fn describe_wait_for_new_pod(&self) -> Option<String> {
         let rollout = &self.rollout;
         match &self.cause {
             Some(cause @ (PodCause::OldPodStopping { .. } | PodCause::NoPod)) => {
@@ -153,13 +162,36 @@ impl PodFindings {
     }
 
     /// The container that has crashed. Only such a container has the log of an earlier run.
-    pub(super) fn crashed(&self) -> Option<PodName<'_>> {
+    pub fn crashed(&self) -> Option<PodName<'_>> {
         let Some(failing) = self.cause.as_ref().and_then(PodCause::container) else {
             return self.troubled.as_ref().filter(|pod| pod.has_crashed).map(TroubledPod::name);
         };
         let has_run = !matches!(failing.failure, ContainerFailure::CannotStart { .. });
         has_run.then_some(PodName { name: &failing.pod, container: Some(&failing.container.name) })
     }
+}
+
+/// Says what is wrong with the pods, if they were read.
+pub fn describe_pod_cause(
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+    now: Timestamp,
+) -> Option<String> {
+    snapshot.pods.value()?;
+    let findings = PodFindings::new(snapshot, prefix, now);
+    match (&findings.cause, &findings.troubled) {
+        (Some(cause), _) if findings.fault().is_some() => Some(cause.to_string()),
+        (_, Some(pod)) => Some(pod.line.log_line()),
+        (Some(cause), None) if findings.lacks_pods() => Some(cause.to_string()),
+        _ => None,
+    }
+}
+
+fn find_mount_failure(snapshot: &Snapshot) -> Option<PodCause> {
+    newest_pods(snapshot).find_map(|pod| {
+        let waits_for = failed_mount::describe(pod, &snapshot.failed_mounts)?;
+        Some(PodCause::NotStarted { pod: pod.name_any(), waits_for })
+    })
 }
 
 /// The workload's status and its pods, as the operator sees them.
