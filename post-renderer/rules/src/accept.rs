@@ -5,6 +5,7 @@
 //! in a chart with several images, an option that names no workload accepts only the images that
 //! this upgrade changes or that are newer than the running ones. Among those, a tag that has been
 //! healthy gives way to the others, because `kubectl release values` may have written it.
+//! Even a chart's only image goes down only if this upgrade changes it.
 
 use belay_workload::image::{has_same_repository, is_pinned_as};
 
@@ -55,6 +56,8 @@ pub struct Candidate<'a> {
     pub chart: &'a str,
     /// Whether it is a higher version than the running one.
     pub is_higher: bool,
+    /// Whether it is known to be an earlier image than the running one.
+    pub goes_back: bool,
     /// Whether this upgrade is known to change the chart's image.
     pub is_changed: bool,
     pub tag: ChartTag,
@@ -76,12 +79,34 @@ impl Candidate<'_> {
             ChartTag::Untried => Some(Sign::IsUntried),
             ChartTag::Healthy if self.is_higher => Some(Sign::WasRolledBack),
             ChartTag::Healthy => Some(Sign::IsLowered),
-            ChartTag::CatchingUp | ChartTag::MayBeCatchingUp => Some(Sign::CatchesUp),
+            ChartTag::CatchingUp => Some(Sign::CatchesUp),
         }
     }
 
-    /// Whether an option without a name is meant for this image. `all` are the chart's candidates.
-    pub fn is_meant(&self, all: &[Self]) -> bool {
+    /// The few candidates that decide as all of them do: two images for each kind of sign, so that
+    /// one is left beside any image.
+    pub fn representatives(all: &[Self]) -> Vec<Self> {
+        let mut chosen: Vec<Self> = Vec::new();
+        for candidate in all {
+            let alike = chosen.iter().filter(|other| {
+                other.sign() == candidate.sign() && other.is_changed == candidate.is_changed
+            });
+            if alike.clone().count() < 2
+                && alike.clone().all(|other| other.chart != candidate.chart)
+            {
+                chosen.push(*candidate);
+            }
+        }
+        chosen
+    }
+
+    /// Whether an option without a name is meant for this image. `all` are the chart's candidates,
+    /// or their [representatives](Self::representatives).
+    pub fn is_meant(&self, all: &[Self], settings: &Settings) -> bool {
+        if !settings.has_several_images && !self.goes_back {
+            return true;
+        }
+
         let Some(sign) = self.sign() else { return false };
         let others = all.iter().filter(|other| other.chart != self.chart);
         let is_only_change = self.is_changed && !others.clone().any(|other| other.is_changed);
@@ -136,9 +161,7 @@ pub fn decide(
         return None;
     }
 
-    let may_mean_another =
-        settings.accept_image == AcceptImage::Unnamed && settings.has_several_images;
-    if may_mean_another && !is_meant(running) {
+    if settings.accept_image == AcceptImage::Unnamed && !is_meant(running) {
         // If the verdict lets the chart's image pass anyway, nothing is kept, and so there is no
         // hint.
         let kept = verdict.decision.image()?;
@@ -174,7 +197,10 @@ mod tests {
 
     /// The Deployment `till` runs 4.2.0.
     #[rstest]
-    #[case::the_only_image("4.1.0", ChartChange::No, false, AcceptImage::Unnamed, true)]
+    #[case::the_only_image_lags("4.1.0", ChartChange::No, false, AcceptImage::Unnamed, false)]
+    #[case::the_only_image_is_lowered("4.1.0", ChartChange::Yes, false, AcceptImage::Unnamed, true)]
+    #[case::the_only_image_is_named("4.1.0", ChartChange::No, false, of("till"), true)]
+    #[case::the_only_commit("9be01fa", ChartChange::No, false, AcceptImage::Unnamed, true)]
     #[case::higher("4.3.0", ChartChange::No, true, AcceptImage::Unnamed, true)]
     #[case::lowered_now("4.1.0", ChartChange::Yes, true, AcceptImage::Unnamed, true)]
     #[case::merely_behind("4.1.0", ChartChange::No, true, AcceptImage::Unnamed, false)]
@@ -205,8 +231,11 @@ mod tests {
 
         let is_changed = change == ChartChange::Yes;
         let is_meant = |live: &str| {
+            let goes_back = is_higher(&Order::default(), live, &chart);
             let is_higher = is_higher(&Order::default(), &chart, live);
-            Candidate { chart: &chart, is_higher, is_changed, tag: Untried }.is_meant(&[])
+            let candidate =
+                Candidate { chart: &chart, is_higher, goes_back, is_changed, tag: Untried };
+            candidate.is_meant(&[], &settings)
         };
 
         let hint = decide(&question, &mut verdict, Following::ByImage, is_meant, &settings);
@@ -268,10 +297,14 @@ mod tests {
         let all = [0, 1].map(|index| Candidate {
             chart: images[index].trim_end_matches('+'),
             is_higher: is_higher(&Order::default(), images[index].trim_end_matches('+'), "app:4.2"),
+            goes_back: false,
             is_changed: images[index].ends_with('+'),
             tag: tags[index].1,
         });
 
-        assert_eq!(all.map(|candidate| candidate.is_meant(&all)), expected);
+        let others = Candidate::representatives(&all.repeat(3));
+        let settings = Settings { has_several_images: true, ..Settings::default() };
+
+        assert_eq!(all.map(|candidate| candidate.is_meant(&others, &settings)), expected);
     }
 }

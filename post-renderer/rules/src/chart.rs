@@ -54,6 +54,8 @@ pub struct ChartWorkload {
     pub argument_images: Vec<String>,
     /// Whether the operator is known to have updated the live workload.
     pub is_updated: bool,
+    /// Whether it is a CronJob that never runs on its schedule.
+    pub is_suspended: bool,
 }
 
 impl ChartWorkload {
@@ -88,6 +90,7 @@ impl ChartWorkload {
             containers: containers.collect(),
             argument_images: images_in_arguments(object),
             is_updated: false,
+            is_suspended: kind == "CronJob" && object["spec"]["suspend"] == true,
         })
     }
 
@@ -392,7 +395,14 @@ pub(crate) mod tests {
                 ("batch/v1", "Job", spec)
             }
             "Job" => ("batch/v1", "Job", spec),
-            "CronJob" => ("batch/v1", "CronJob", json!({ "jobTemplate": { "spec": spec } })),
+            "CronJob" => {
+                let suspend = words.contains(&"suspended");
+                (
+                    "batch/v1",
+                    "CronJob",
+                    json!({ "suspend": suspend, "jobTemplate": { "spec": spec } }),
+                )
+            }
             "ScaledJob" => ("keda.sh/v1alpha1", "ScaledJob", json!({ "jobTargetRef": spec })),
             kind => ("apps/v1", kind, spec),
         };

@@ -1,12 +1,19 @@
 //! Tells a tag that only records what has run from a tag that asks for a new version.
 //!
 //! `kubectl release values` writes 1.1.0 into Git, and the operator deploys 1.2.0 before Helm runs
-//! again. The chart's tag has then changed, but nobody wants 1.1.0 back.
+//! again. The chart's tag has then changed, but nobody wants 1.1.0 back. Nor does a bot that raises
+//! the tag to 1.0.1, which has never run.
 
-use belay_api::{Open, Release, release::Verdict};
+use belay_api::{
+    Open, Release,
+    release::{ContainerImage, Verdict},
+};
 use belay_workload::{
-    image::{has_same_repository, identifies},
+    image::{
+        has_digest, has_same_repository, identifies, is_same_product, is_tag_pinned_as, with_digest,
+    },
     order::Order,
+    release::{activations, images},
 };
 
 use super::versions::{compare, is_higher};
@@ -19,11 +26,8 @@ pub enum ChartTag {
     Untried,
     /// It has been healthy, but the chart lowers it, or it is above the running version.
     Healthy,
-    /// It has been healthy, and moves towards the running version.
+    /// It names what runs, or moves towards the running version.
     CatchingUp,
-    /// It moves towards the running version, but no Releases could be read. So it may also be a
-    /// person's wish to go back.
-    MayBeCatchingUp,
 }
 
 /// The images of one followed container.
@@ -40,62 +44,73 @@ pub struct TagFacts<'a> {
 
 impl<'a> TagFacts<'a> {
     pub fn classify(self) -> ChartTag {
-        if identifies(self.chart, self.live) {
+        if self.names_what_runs() || self.rises_and_lags() {
             return ChartTag::CatchingUp;
         }
         if !self.was_healthy() {
             return ChartTag::Untried;
         }
-        if self.is_lowered() || is_higher(self.order, self.chart, self.live) {
+
+        let is_lowered = self.earlier.is_some_and(|earlier| self.comes_before(earlier));
+        if is_lowered || is_higher(self.order, self.chart, self.live) {
             return ChartTag::Healthy;
         }
-        if self.releases.is_empty() { ChartTag::MayBeCatchingUp } else { ChartTag::CatchingUp }
+        ChartTag::CatchingUp
+    }
+
+    /// Whether the chart's image is known to be an earlier one than the live image.
+    pub fn goes_back(self) -> bool {
+        self.comes_before(self.live)
+    }
+
+    fn names_what_runs(self) -> bool {
+        let has_checked_digest = is_tag_pinned_as(self.live, self.chart)
+            && has_same_repository(self.chart, self.live)
+            && self.release_of(self.chart).is_some();
+        has_checked_digest || identifies(self.chart, self.live)
+    }
+
+    fn rises_and_lags(self) -> bool {
+        let Some(earlier) = self.earlier else { return false };
+        has_same_repository(self.chart, earlier)
+            && is_same_product(self.order, self.chart, earlier)
+            && is_higher(self.order, self.chart, earlier)
+            && is_higher(self.order, self.live, self.chart)
     }
 
     fn was_healthy(self) -> bool {
-        let is_behind = is_higher(self.order, self.live, self.chart);
-        if let Some(release) = self.release_of(self.chart) {
-            let mut runs = release.status.iter().flat_map(|status| &status.activations);
+        let mut runs = self.release_of(self.chart).into_iter().flat_map(activations);
+        runs.any(|run| match run.verdict.as_ref().and_then(Open::known) {
+            Some(Verdict::Healthy) => true,
+            Some(Verdict::Failed) => false,
             // A workload without pods leaves a version behind without having judged it.
-            return runs.any(|run| match run.verdict.as_ref().and_then(Open::known) {
-                Some(Verdict::Healthy) => true,
-                Some(Verdict::Failed) => false,
-                _ => is_behind,
-            });
-        }
-
-        // The operator deletes old Releases, so they prove nothing about a version below them all.
-        let is_covered = self
-            .releases
-            .iter()
-            .flat_map(images)
-            .any(|image| is_higher(self.order, self.chart, image));
-        let rises = self.earlier.is_some_and(|earlier| {
-            has_same_repository(self.chart, earlier) && is_higher(self.order, self.chart, earlier)
-        });
-        !is_covered && rises && is_behind
+            _ => is_higher(self.order, self.live, self.chart),
+        })
     }
 
-    fn is_lowered(self) -> bool {
-        let Some(earlier) = self.earlier else { return false };
-        if let Some(order) = compare(self.order, self.chart, earlier) {
+    /// Whether the chart's image is known to be an earlier one than `other`.
+    fn comes_before(self, other: &str) -> bool {
+        if let Some(order) = compare(self.order, self.chart, other) {
             return order.is_lt();
         }
 
         // Commits and digests have no order, but their Releases do.
         let created = |image| self.release_of(image)?.metadata.creation_timestamp.as_ref();
-        matches!((created(self.chart), created(earlier)), (Some(now), Some(before)) if now < before)
+        matches!((created(self.chart), created(other)), (Some(own), Some(other)) if own < other)
     }
 
-    fn release_of(self, chart: &str) -> Option<&'a Release> {
+    fn release_of(self, wanted: &str) -> Option<&'a Release> {
         let mut releases = self.releases.iter();
-        releases.find(|release| images(release).any(|image| identifies(chart, image)))
+        releases.find(|release| images(release).iter().any(|image| is_recorded_as(wanted, image)))
     }
 }
 
-/// The images as the operator applied them, before admission control could change them.
-pub(crate) fn images(release: &Release) -> impl Iterator<Item = &str> {
-    release.status.iter().flat_map(|status| &status.images).map(|image| image.asked.as_str())
+/// Whether `wanted` is the image as the operator applied it, before admission control could change
+/// it, or that image with the digest that the operator has checked.
+fn is_recorded_as(wanted: &str, image: &ContainerImage) -> bool {
+    let checked = image.digest.as_deref().map(|digest| with_digest(&image.asked, digest));
+    identifies(wanted, &image.asked)
+        || (has_digest(wanted) && checked.is_some_and(|checked| identifies(wanted, &checked)))
 }
 
 #[cfg(test)]
@@ -112,16 +127,20 @@ mod tests {
     }
 
     /// `tags` are the chart's earlier tag, its present one and the live one. `runs` lists the
-    /// Releases from the oldest on, with `!` after one that failed.
+    /// Releases from the oldest on, with `!` after one that failed, and `=` before a checked digest.
     #[rstest]
     #[case::written("4.0 4.1 4.2#2", "4.0 4.1#1 4.2#2", CatchingUp)]
     #[case::running("4.0 4.2 4.2#2", "", CatchingUp)]
     #[case::lowered("4.1 4.0 4.2", "4.0 4.1 4.2", Healthy)]
     #[case::rolled_back_since("4.0 4.2 4.1", "4.0 4.1 4.2", Healthy)]
-    #[case::skipped("4.0 4.1 4.2", "4.0 4.2", Untried)]
-    #[case::failed("4.0 4.1 4.2", "4.0 4.1! 4.2", Untried)]
+    #[case::skipped("4.0 4.1 4.2", "4.0 4.2", CatchingUp)]
+    #[case::failed("4.0 4.1 4.2", "4.0 4.1! 4.2", CatchingUp)]
+    #[case::failed_and_unchanged("4.1 4.1 4.2", "4.0 4.1! 4.2", Untried)]
+    #[case::rises_into_another_variant("4.0 4.1-slim 4.2", "4.0 4.2", Untried)]
+    #[case::the_checked_digest("4.0 4.2#2 4.2", "4.0 4.2=#2", CatchingUp)]
+    #[case::a_new_digest("4.0 4.2#3 4.2", "4.0 4.2=#2", Untried)]
     #[case::its_release_is_deleted("4.0 4.1 4.9", "4.8 4.9", CatchingUp)]
-    #[case::unread_and_rising("4.0 4.1 4.2", "", MayBeCatchingUp)]
+    #[case::unread_and_rising("4.0 4.1 4.2", "", CatchingUp)]
     #[case::unread_and_lowered("4.1 4.0 4.2", "", Untried)]
     #[case::unread_and_above("4.0 4.3 4.2", "", Untried)]
     #[case::only_a_digest("#0 #1 4.2#2", "4.0#0 4.1#1 4.2#2", CatchingUp)]
@@ -136,11 +155,15 @@ mod tests {
         let release = |(minute, run): (usize, &str)| {
             let time = format!("2026-01-01T00:{minute:02}:00Z");
             let verdict = if run.ends_with('!') { "Failed" } else { "Healthy" };
+            let (asked, checked) = run.split_once('=').unwrap_or((run, ""));
+            let asked = image(asked.trim_end_matches('!'));
+            let checked = image(checked);
+            let digest = belay_workload::image::digest_of(&checked);
             let release = json!({
                 "metadata": { "creationTimestamp": time },
                 "config": { "targetName": "till", "revisions": [] },
                 "status": {
-                    "images": [{ "container": "app", "asked": image(run.trim_end_matches('!')) }],
+                    "images": [{ "container": "app", "asked": asked, "digest": digest }],
                     "activations": [{ "ordinal": 1, "startTime": time, "verdict": verdict }],
                 },
             });

@@ -59,6 +59,21 @@ impl KeptImage {
         is_higher(&self.order, &self.chart, &self.live)
     }
 
+    /// Whether the chart names a higher version, which has never been healthy here.
+    pub fn is_new_version(&self) -> bool {
+        self.is_behind_chart() && self.chart_tag == ChartTag::Untried
+    }
+
+    /// Tells the user how to accept the chart's image. Without a workload's name, the option is
+    /// certain to accept only a new version, or the change of a chart's only image.
+    pub(crate) fn accept_advice(&self, settings: &Settings) -> String {
+        let is_wanted = self.change == ChartChange::Yes
+            || self.is_behind_chart()
+            || self.is_from_failed_upgrade;
+        let needs_name = !self.is_new_version() && (settings.has_several_images || !is_wanted);
+        settings.applier.accept_advice(needs_name.then_some(&self.name))
+    }
+
     /// Whether this upgrade may ask for a version that has never been healthy here. Only then does
     /// `--strict` refuse to override it.
     pub(crate) fn is_new_request(&self) -> bool {
@@ -83,9 +98,6 @@ impl KeptImage {
         let source = applier.source();
         let doubt = match &self.change {
             ChartChange::No if !self.is_behind_chart() => return None,
-            _ if self.chart_tag == ChartTag::MayBeCatchingUp => {
-                " (belay cannot read the Releases that show whether it has run)".to_owned()
-            }
             ChartChange::No | ChartChange::Yes => String::new(),
             ChartChange::Unknown(why) => {
                 format!(" (the {source}'s earlier image is unknown: {why})")
@@ -138,11 +150,7 @@ impl KeptImage {
         let waiting = unapproved.iter().find(|tag| self.is_charts_version(tag));
         let flags =
             format!("-n {}{}", quote(&self.namespace), settings.cluster_flags.for_kubectl());
-        // If the chart has several images, `--accept-image` without a workload's name is certain
-        // to accept only a new version.
-        let is_new_version = self.is_behind_chart() && self.chart_tag == ChartTag::Untried;
-        let needs_name = settings.has_several_images && !is_new_version;
-        let accept = settings.applier.accept_advice(needs_name.then_some(&self.name));
+        let accept = self.accept_advice(settings);
 
         let source = settings.applier.source();
         let other_changes = match settings.applier {
@@ -395,7 +403,7 @@ mod tests {
 
     use super::*;
 
-    const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image`";
+    const ACCEPT_ADVICE: &str = "upgrade once with `--post-renderer-args=--accept-image";
 
     fn warning(kept: &KeptImage, unapproved: &[String], settings: &Settings) -> Option<String> {
         kept.describe_override(&kept.how_to_run_chart_image(unapproved, settings), settings.applier)
@@ -455,7 +463,6 @@ mod tests {
     #[case::a_commit("9be01fa", "07c3d1e", ChartTag::Untried, Some("till 9be01fa -n shop"))]
     #[case::rolled_back("4.3.0", "4.2.0", ChartTag::Healthy, Some("till 4.3.0 --force -n shop"))]
     #[case::lower("4.1.0", "4.2.0", ChartTag::Untried, None)]
-    #[case::lower_in_doubt("4.1.0", "4.2.0", ChartTag::MayBeCatchingUp, None)]
     #[case::an_earlier_commit("9be01fa", "07c3d1e", ChartTag::Healthy, None)]
     #[case::another_digest("4.2.0#1", "4.2.0#2", ChartTag::Untried, None)]
     fn deploy_is_advised_first_for_a_tag_that_is_not_lower(
@@ -495,7 +502,7 @@ mod tests {
         let line = warning(&kept, &[], &Settings::default()).unwrap();
 
         let advice =
-            format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT_ADVICE}");
+            format!("new.example/acme/till, set the chart's tag to 4.2.0 and {ACCEPT_ADVICE}`");
         assert!(line.ends_with(&advice), "{line}");
     }
 

@@ -1,20 +1,20 @@
 //! Starts a recreated workload on the version that its predecessor ran.
 //!
 //! The operator would restore that version anyway. Until then the chart's older version would run,
-//! and it may not understand the data that the newer one has written. Wherever the operator might
-//! decide otherwise, the chart's image passes, and the decision stays with the operator.
+//! and it may not understand the data that the newer one has written. So this takes the last version
+//! that has worked and is not blocked. An outage says nothing against a version.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, Release,
+    AnnotationPrefix, NamedValue as _, Open, Release,
     annotations::AnnotationKey,
-    conditions::{find, is_false},
-    reasons::ActiveReason,
-    release::{ReleaseStatus, Verdict as RunVerdict},
+    conditions::find,
+    reasons::{ActiveReason, HealthyReason},
+    release::Verdict,
 };
 use belay_workload::{
     image::is_writable,
     order::Order,
-    release::{has_lost_availability, tag},
+    release::{activations, images, last_activation, tag},
 };
 
 use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
@@ -29,22 +29,24 @@ pub fn decide(
     prefix: &AnnotationPrefix,
 ) -> Option<ImageVerdict> {
     let chart_image = question.chart_image?;
-    // The Release that ran last. Of two that started at the same time, one that still runs wins.
-    let last = releases.iter().max_by_key(|release| {
-        let run = release.status.as_ref()?.activations.last()?;
-        Some((run.start_time.0, run.end_time.is_none()))
+    // Of two Releases that started at the same time, one that still runs is the later one.
+    let mut by_start: Vec<_> = releases.iter().collect();
+    by_start.sort_by_key(|release| {
+        last_activation(release).map(|run| (run.start_time.0, run.end_time.is_none()))
+    });
+    let last = *by_start.last()?;
+
+    let good = by_start.into_iter().rfind(|release| {
+        let mut same_version = of_group.iter().filter(|other| tag(other) == tag(release));
+        let has_worked = has_verdict(release, Verdict::Healthy)
+            || (std::ptr::eq(*release, last) && is_update_in_its_bake(release));
+        has_worked
+            && !has_failed(release, prefix)
+            && !same_version.any(|other| has_failed(other, prefix))
     })?;
 
-    let status = last.status.as_ref()?;
-    let mut same_version = of_group.iter().filter(|other| tag(other) == tag(last));
-    let has_failed_anywhere =
-        has_failed(last, prefix) || same_version.any(|other| has_failed(other, prefix));
-    if has_failed_anywhere || !last_run_counts(status) {
-        return None;
-    }
-
     // `asked` is the image as the operator applied it, before admission control could change it.
-    let mut images = status.images.iter().map(|image| &image.asked);
+    let mut images = images(good).iter().map(|image| &image.asked);
     let image = images.find(|image| is_newer_version(image, chart_image, order))?;
 
     let decision = ImageDecision::Preserve { image: image.clone() };
@@ -61,25 +63,27 @@ fn is_newer_version(image: &str, chart_image: &str, order: &Order) -> bool {
         && is_higher(order, image, chart_image)
 }
 
-/// Whether a Release is blocked, or its last run has failed or lost its pods.
+/// Whether a Release is blocked, has failed an analysis, or has failed and never been healthy.
 fn has_failed(release: &Release, prefix: &AnnotationPrefix) -> bool {
     let mut annotations = release.metadata.annotations.iter().flatten();
-    if annotations.any(|(key, _)| *key == prefix.key(AnnotationKey::Blocked)) {
-        return true;
-    }
+    let mut conditions = release.status.iter().flat_map(|status| &status.conditions);
 
-    let Some(status) = &release.status else { return false };
-    find(&status.conditions, "Healthy").is_some_and(is_false) || has_lost_availability(status)
+    annotations.any(|(key, _)| *key == prefix.key(AnnotationKey::Blocked))
+        || conditions.any(|condition| condition.reason == HealthyReason::AnalysisFailed.as_str())
+        || (has_verdict(release, Verdict::Failed) && !has_verdict(release, Verdict::Healthy))
 }
 
-/// Whether the last run was healthy, or was one of Belay's updates that had no verdict yet.
-fn last_run_counts(status: &ReleaseStatus) -> bool {
-    let Some(run) = status.activations.last() else { return false };
-    match &run.verdict {
-        Some(verdict) => verdict.known() == Some(RunVerdict::Healthy),
-        None => find(&status.conditions, "Active")
-            .is_some_and(|active| active.reason == ActiveReason::Applied.as_str()),
-    }
+fn has_verdict(release: &Release, wanted: Verdict) -> bool {
+    activations(release)
+        .iter()
+        .any(|run| run.verdict.as_ref().and_then(Open::known) == Some(wanted))
+}
+
+/// Whether the last run is one of Belay's updates, and has no verdict yet.
+fn is_update_in_its_bake(release: &Release) -> bool {
+    let active = release.status.as_ref().and_then(|status| find(&status.conditions, "Active"));
+    last_activation(release).is_some_and(|run| run.verdict.is_none())
+        && active.is_some_and(|active| active.reason == ActiveReason::Applied.as_str())
 }
 
 #[cfg(test)]
@@ -125,21 +129,20 @@ mod tests {
 
     /// The chart says 4.1.0, and 4.1.5 was healthy before the last Release.
     #[rstest]
-    #[case::healthy("till:4.2.0", "Healthy", true)]
-    #[case::in_its_bake("till:4.2.0", "Applied", true)]
-    #[case::an_unjudged_accident("till:4.2.0", "WrittenByOther", false)]
-    #[case::failed("till:4.2.0", "Failed", false)]
-    #[case::unavailable("till:4.2.0", "Down: too few pods", false)]
-    #[case::bad_values("till:4.2.0", "Down: during a rollout that Belay did not begin", true)]
-    #[case::blocked("till:4.2.0", "Blocked", false)]
-    #[case::lower_than_the_chart("till:4.0.0", "Healthy", false)]
-    #[case::another_repository("scale:4.2.0", "Healthy", false)]
-    #[case::the_same_name_in_another_folder("other/till:4.2.0", "Healthy", false)]
-    #[case::another_variant("till:4.2.0-alpine", "Healthy", false)]
+    #[case::healthy("till:4.2.0", "Healthy", Some("till:4.2.0"))]
+    #[case::in_its_bake("till:4.2.0", "Applied", Some("till:4.2.0"))]
+    #[case::in_an_outage("till:4.2.0", "Down: too few pods", Some("till:4.2.0"))]
+    #[case::an_unjudged_accident("till:4.2.0", "WrittenByOther", Some("till:4.1.5"))]
+    #[case::failed("till:4.2.0", "Failed", Some("till:4.1.5"))]
+    #[case::blocked("till:4.2.0", "Blocked", Some("till:4.1.5"))]
+    #[case::lower_than_the_chart("till:4.0.0", "Healthy", None)]
+    #[case::another_repository("scale:4.2.0", "Healthy", None)]
+    #[case::the_same_name_in_another_folder("other/till:4.2.0", "Healthy", None)]
+    #[case::another_variant("till:4.2.0-alpine", "Healthy", None)]
     fn only_a_newer_version_that_worked_replaces_the_charts(
         #[case] last_image: &str,
         #[case] state: &str,
-        #[case] is_started: bool,
+        #[case] expected: Option<&str>,
     ) {
         let releases = [release(last_image, 30, state), release("till:4.1.5", 10, "Healthy")];
 
@@ -152,13 +155,14 @@ mod tests {
         );
 
         let image = verdict.as_ref().and_then(|verdict| verdict.decision.image());
-        assert_eq!(image, is_started.then_some(last_image));
+        assert_eq!(image, expected);
     }
 
     #[rstest]
     #[case::healthy("mailer:4.2.0", "Healthy", true)]
     #[case::blocked("mailer:4.2.0", "Blocked", false)]
-    #[case::unavailable("mailer:4.2.0", "Down: too few pods", false)]
+    #[case::failed("mailer:4.2.0", "Failed", false)]
+    #[case::in_an_outage("mailer:4.2.0", "Down: too few pods", true)]
     #[case::another_version("mailer:4.1.7", "Blocked", true)]
     fn a_version_that_has_failed_on_another_member_does_not_return(
         #[case] image: &str,

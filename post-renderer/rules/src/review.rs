@@ -7,8 +7,9 @@
 //! An application is a followed workload together with the parts of the chart that must run the
 //! same version. If the upgrade gives one of those parts another version, that is called a skew.
 
-mod application;
+pub(crate) mod application;
 mod overrides;
+mod product;
 pub mod skew;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +25,8 @@ use belay_workload::{
     version::Version,
 };
 
-pub(crate) use self::application::are_siblings;
 pub use self::overrides::Override;
+pub(crate) use self::product::are_siblings;
 use self::{application::Application, skew::Advice};
 use super::{
     Applier,
@@ -139,7 +140,7 @@ impl<'a> Chart<'a> {
             }
         }
 
-        let applications = Application::find_all(self, followed);
+        let applications = Application::find_all(self, &followed);
         hints.extend(applications.iter().flat_map(Application::find_hints));
         Review { hints, applications }
     }

@@ -5,7 +5,7 @@ use belay_engine::advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE};
 use rstest::rstest;
 use serde_json::json;
 
-use crate::case::{Case, HOUR, held_by, image};
+use crate::case::{Case, HOUR, digest, held_by, image};
 
 /// A field manager, and whether it uses server-side apply.
 type Writer = (&'static str, bool);
@@ -116,6 +116,19 @@ fn a_person_still_goes_back_with_a_file(
     case.work(2 * HOUR);
     assert_eq!(case.live(), image(expected));
     assert!(case.block("v1.2.0").is_some());
+}
+
+#[rstest]
+fn a_digest_that_a_person_adds_to_the_files_tag_stays(
+    #[values("latest", "1.1.0")] tag: &str,
+    #[values(CLIENT_SIDE, SERVER_SIDE)] writer: Writer,
+) {
+    let pinned = format!("{tag}@{}", digest('7'));
+
+    let mut case = after_keel(writer, &format!("keep {tag}, apply {pinned}"));
+    case.work(2 * HOUR);
+
+    assert_eq!(case.live(), image(&pinned));
 }
 
 #[rstest]

@@ -14,6 +14,9 @@ use serde::de::{
     Deserialize, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor,
 };
 
+/// The length of an escape such as `\u00e4`.
+const ESCAPE_LENGTH: usize = 6;
+
 #[derive(Debug, PartialEq)]
 pub(super) enum TypedNode {
     /// A hash of the type and value, so that aliases of a long string use no extra memory.
@@ -31,8 +34,9 @@ impl TypedNode {
     pub(super) fn parse(text: &str) -> Result<Self, serde_yaml::Error> {
         // In concatenated files, a byte order mark may follow a separator.
         let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
-        Self::first_document(text)
-            .or_else(|_| Self::first_document(&to_standard_yaml(text, Preserve::Spans)))
+        Self::first_document(text).or_else(|_| {
+            Self::first_document(&to_standard_yaml(&join_surrogates(text), Preserve::Spans))
+        })
     }
 
     fn first_document(text: &str) -> Result<Self, serde_yaml::Error> {
@@ -87,6 +91,35 @@ impl TypedNode {
     fn untagged(&mut self) -> &mut Self {
         if let Self::Tagged(_, node) = self { node } else { self }
     }
+}
+
+/// Rewrites each pair of escapes such as `\ud83d\ude80` as the one escape `\U0001f680`. JSON has
+/// only the first form for such a character, and libyaml reads only the second.
+fn join_surrogates(text: &str) -> String {
+    let mut joined = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(start) = rest.find("\\u") {
+        let (before, escape) = rest.split_at(start);
+        joined.push_str(before);
+
+        let (replacement, length) = match decode_pair(escape) {
+            Some(character) => (format!("\\U{:08x}", u32::from(character)), 2 * ESCAPE_LENGTH),
+            None => ("\\".to_owned(), 1),
+        };
+        joined.push_str(&replacement);
+        rest = &escape[length..];
+    }
+    joined + rest
+}
+
+/// The character for which the two escapes at the start of `text` stand together.
+fn decode_pair(text: &str) -> Option<char> {
+    let unit = |start: usize| {
+        let digits = text.get(start..start + ESCAPE_LENGTH)?.strip_prefix("\\u")?;
+        u16::from_str_radix(digits, 16).ok()
+    };
+    let character = char::decode_utf16([unit(0)?, unit(ESCAPE_LENGTH)?]).next()?.ok()?;
+    (character.len_utf16() == 2).then_some(character)
 }
 
 impl<'de> Deserialize<'de> for TypedNode {

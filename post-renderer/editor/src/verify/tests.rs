@@ -48,6 +48,18 @@ fn check_with_change(from: &str, to: &str) -> Result<(), VerifyError> {
     check_output(Action::Preserve("web:2"), EditOutcome::Preserved, &output.replacen(from, to, 1))
 }
 
+#[rstest]
+#[case::the_same(r"\ud83d\ude80", true)]
+#[case::another_character(r"\ud83d\ude81", false)]
+#[case::half_of_one(r"\ud83d", false)]
+fn json_may_escape_a_character_as_a_pair(#[case] in_output: &str, #[case] is_same: bool) {
+    let json = |text: &str| format!(r#"{{"data": {{"motto": "\u00e4\u00f6 {text} \\u"}}}}"#);
+    let input = json(r"\ud83d\ude80");
+    let output = json(in_output) + "\n# a comment\n";
+
+    assert_eq!(check_same_values(input.as_bytes(), output.as_bytes()).is_ok(), is_same);
+}
+
 /// Edits enough documents that the work is split across cores.
 #[test]
 fn many_edited_documents_are_all_checked() {

@@ -1,13 +1,11 @@
 //! Refuses an upgrade that would start a followed application below its running version.
 //!
-//! `belay` keeps only the image of a container that exists, and that Belay goes on following. The
-//! chart's old version can still start in a workload that loses its annotations or gets another
-//! name, and in a hook that Helm 3 hides.
+//! `belay` keeps only the image of a container that exists. The chart's old version can still start
+//! in a workload that gets another name, and in a hook that Helm 3 hides.
 
 use belay_api::{
     NamedValue as _,
     annotations::{AnnotationKey, Approval},
-    shell::quote,
 };
 use belay_workload::{
     image::{is_same_product, is_satisfied_by},
@@ -24,9 +22,10 @@ use crate::{
 /// A container that gets the chart's image although its application runs a later one.
 #[derive(Debug, Clone, Copy)]
 pub struct Downgrade<'a> {
-    chart: &'a str,
-    running: &'a str,
-    has_order: bool,
+    pub(super) chart: &'a str,
+    pub(super) running: &'a str,
+    /// Whether the versions show that the chart's image is the earlier one.
+    pub(super) has_order: bool,
 }
 
 impl<'a> Downgrade<'a> {
@@ -42,11 +41,6 @@ impl<'a> Downgrade<'a> {
 
         let has_order = compare(order, chart, running).is_some();
         Some(Self { chart, running: without_needless_digest(running, chart), has_order })
-    }
-
-    /// Whether the versions show that the chart's image is the earlier one.
-    pub fn is_certain(self) -> bool {
-        self.has_order
     }
 
     /// Refuses to create `workload` in place of `dropped`, which is in this `namespace`.
@@ -72,55 +66,6 @@ impl<'a> Downgrade<'a> {
             fix: format!(
                 "To keep that version, {}",
                 how_to_name_running(running, Some(namespace), settings)
-            ),
-        }
-    }
-
-    /// Refuses to take a container out of Belay's hands. `left_target` is the workload's target, if
-    /// the whole workload loses `repo_key`, the annotation `repo`.
-    pub fn refuse_unfollowed(
-        self,
-        workload: String,
-        namespace: &str,
-        left_target: Option<&str>,
-        repo_key: &str,
-        settings: &Settings,
-    ) -> Refusal {
-        let Self { chart, running, .. } = self;
-        let source = settings.applier.source();
-        let how_to_keep = how_to_name_running(running, Some(namespace), settings);
-        let Some(target) = left_target else {
-            return Refusal {
-                object: workload,
-                problem: format!(
-                    "it would go back from {running} to the {source}'s {chart}, because Belay \
-                     would no longer follow that container"
-                ),
-                fix: format!("To keep that version, {how_to_keep}"),
-            };
-        };
-
-        let command = |verb: &str| {
-            let arguments = format!("release {verb} {} -n {}", quote(target), quote(namespace));
-            settings.cluster_flags.kubectl(arguments)
-        };
-        // `kubectl release values` needs the target, so it comes before `leave`.
-        let how_to_leave = match settings.applier {
-            Applier::Helm => format!("{how_to_keep}. Just before that upgrade, run"),
-            Applier::Kubectl => format!("{how_to_keep}, and run"),
-        };
-        Refusal {
-            object: workload,
-            problem: format!(
-                "it would go back from {running} to the {source}'s {chart}, because it loses \
-                 {repo_key}"
-            ),
-            fix: format!(
-                "Put that annotation back into {}, and use `{}` if you only want to stop the \
-                 updates. To leave Belay and keep that version, {how_to_leave} `{}`",
-                settings.applier.place_of_settings(),
-                command("hold"),
-                command("leave"),
             ),
         }
     }

@@ -5,7 +5,7 @@
 //! the operator may have moved on or rolled back before Helm gets them.
 
 use belay_api::shell::quote;
-use belay_workload::image::{has_same_repository, is_satisfied_by};
+use belay_workload::image::{ImageRef, has_same_repository, is_satisfied_by, is_tag_pinned_as};
 
 use super::{Refusal, how_to_name_running};
 use crate::{
@@ -28,6 +28,8 @@ enum Request {
     Other,
     /// Anything but the image that a failed upgrade has left behind.
     AfterFailure,
+    /// A text that is no image reference, for this reason.
+    Invalid(&'static str),
 }
 
 impl Chart<'_> {
@@ -57,19 +59,26 @@ impl Chart<'_> {
 
 fn find_request(image: &KeptImage) -> Option<Request> {
     let chart = image.chart.trim();
-    // A placeholder that is not an image reference was never meant to run.
-    parse_image(chart)?;
     let is_changed = image.change == ChartChange::Yes;
     let is_untried = image.chart_tag == ChartTag::Untried;
 
+    if let Err(invalid) = chart.parse::<ImageRef>() {
+        // A placeholder was never meant to run. It is one only if the earlier image was too.
+        let was_placeholder =
+            image.earlier.as_deref().is_some_and(|old| parse_image(old).is_none());
+        let is_mistake = is_changed && !was_placeholder && !chart.is_empty();
+        return is_mistake.then_some(Request::Invalid(invalid.problem()));
+    }
     if is_changed && differs_in(image, |other| !has_same_repository(chart, other)) {
         return Some(Request::Move);
     }
     if is_satisfied_by(chart, &image.live) {
-        return None;
+        // Without a digest in the live image, only a Release shows that the chart's is what runs.
+        let is_new_digest = is_changed && is_untried && is_tag_pinned_as(&image.live, chart);
+        return is_new_digest.then_some(Request::Other);
     }
     // This needs no change, because an earlier upgrade may have left the tag in the values.
-    if image.is_behind_chart() && is_untried {
+    if image.is_new_version() {
         return Some(Request::Higher);
     }
     if image.is_from_failed_upgrade {
@@ -116,6 +125,9 @@ fn describe(image: &KeptImage, request: Request, how_to_run: &str, settings: &Se
         format!("To keep what runs, {}", how_to_name_running(running, namespace, settings));
     let fix = match (request, &image.target) {
         (Request::Move, _) => image.how_to_move(settings.applier),
+        (Request::Invalid(why), _) => {
+            format!("Correct that image, which is no valid reference: {why}. {how_to_keep}")
+        }
         // If Helm has deployed that tag before, it has failed and was rolled back.
         (Request::Higher, _) if image.change != ChartChange::No => {
             format!("{how_to_run}. {how_to_keep}")
@@ -129,7 +141,7 @@ fn describe(image: &KeptImage, request: Request, how_to_run: &str, settings: &Se
                 quote(&image.namespace)
             )),
             settings.applier.command(),
-            settings.applier.accept_advice(settings.has_several_images.then_some(&image.name)),
+            image.accept_advice(settings),
         ),
         // Whoever has only dropped a `--set` of the tag must not accept an old image.
         _ => format!("{how_to_keep}. {how_to_run}"),

@@ -5,14 +5,15 @@
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, shell::quote};
 use belay_workload::{
-    annotations::Source, image::identifies, order::Order, stored::migration::has_succeeded,
+    annotations::Source, image::identifies, order::Order, release::images,
+    stored::migration::has_succeeded,
 };
 
 use super::{Refusal, how_to_name_running};
 use crate::{
     Settings,
     chart::{Chart, ChartWorkload},
-    chart_tag::{ChartTag, images},
+    chart_tag::ChartTag,
     kept::KeptImage,
     migration::needs_migration,
     tag_of,
@@ -59,7 +60,7 @@ impl NewVersion<'_> {
     fn has_been_migrated(&self, prefix: &AnnotationPrefix) -> bool {
         self.chart_tag != ChartTag::Untried
             || self.releases.iter().any(|release| {
-                images(release).any(|image| identifies(self.chart, image))
+                images(release).iter().any(|image| identifies(self.chart, &image.asked))
                     && has_succeeded(release, prefix)
             })
     }

@@ -6,7 +6,10 @@
 
 mod downgrade;
 mod ignored_image;
+mod left_behind;
+mod losses;
 mod migration;
+mod older_image;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -15,7 +18,12 @@ use std::fmt;
 
 use belay_api::shell::quote;
 
-pub use self::{downgrade::Downgrade, migration::NewVersion};
+pub use self::{
+    downgrade::Downgrade,
+    losses::{describe_lost_newline, refuse_lost_settings},
+    migration::NewVersion,
+    older_image::{PassedImage, Standing},
+};
 use crate::{Applier, Settings, tag_of};
 
 /// Why `belay` refuses a run, and the way through.

@@ -4,14 +4,17 @@ use rstest::rstest;
 
 use super::*;
 use crate::{
+    ObjectName,
+    accept::AcceptImage,
     chart::{Chart, ChartWorkload, tests::workloads},
-    chart_tag::ChartTag::{self, CatchingUp, Healthy, MayBeCatchingUp, Untried},
+    chart_tag::ChartTag::{self, CatchingUp, Healthy, Untried},
     history::ChartChange,
     kept::KeptImage,
 };
 
 const KEEP: &str = "kubectl release values till -n shop > versions.yaml";
 const ACCEPT: &str = "--post-renderer-args=--accept-image";
+const ACCEPT_WEB: &str = "--post-renderer-args=--accept-image=web";
 
 /// `#` starts a digest, and `mirror/` stands for another registry.
 fn image(tag: &str) -> String {
@@ -71,11 +74,14 @@ fn first_ways(refusals: impl IntoIterator<Item = Refusal>) -> Vec<String> {
 #[case::another_variant("4.0 4.0-alpine 4.2", Untried, Some(KEEP))]
 #[case::another_registry("4.0 mirror/4.0 4.2", Untried, Some(ACCEPT))]
 #[case::another_registry_beside_a_digest("4.2 mirror/4.2 4.2#1", Untried, Some(ACCEPT))]
+#[case::an_invalid_tag("4.0 4.3+build 4.2", Untried, Some(KEEP))]
+#[case::a_new_digest_under_the_running_tag("4.2 4.2#1 4.2", Untried, Some(KEEP))]
+#[case::the_checked_digest("4.2 4.2#1 4.2", CatchingUp, None)]
+#[case::another_placeholder("{tag} {version} 4.2", Untried, None)]
 #[case::unchanged("4.0 4.0 4.2", Untried, None)]
 #[case::an_unchanged_commit("07c3d1e 07c3d1e 9be01fa", Untried, None)]
 #[case::caught_up("4.0 4.2 4.2#1", CatchingUp, None)]
 #[case::rises_but_lags("4.0 4.1 4.2", CatchingUp, None)]
-#[case::rises_without_releases("4.0 4.1 4.2", MayBeCatchingUp, None)]
 #[case::rises_to_a_skipped_version("4.0 4.1 4.2", Untried, None)]
 #[case::falls_from_what_no_longer_runs("4.1 4.0 4.2", Healthy, None)]
 #[case::falls_to_what_runs("4.2 4.1 4.1", CatchingUp, None)]
@@ -271,6 +277,105 @@ fn only_an_earlier_image_is_a_downgrade(
     let found = Downgrade::find(&image(chart), &image(running), &Order::default()).is_some();
 
     assert_eq!(found, expected);
+}
+
+/// `tags` are as in [`kept`]. `facts` are words for what else is true.
+#[rstest]
+#[case::a_dropped_set(Standing::Followed, "4.2 4.0 4.2", "", Some(ACCEPT))]
+#[case::set_by_hand(Standing::Followed, "4.0 4.0 4.2", "", Some(ACCEPT_WEB))]
+#[case::not_meant_by_the_option(Standing::Followed, "4.0 4.0 4.2", "option", Some(ACCEPT_WEB))]
+#[case::higher(Standing::Followed, "4.0 4.5 4.2", "", None)]
+#[case::a_commit(Standing::Followed, "9be01fa 07c3d1e 9be01fa", "", None)]
+#[case::after_a_failure(Standing::Followed, "4.0 4.0 4.2", "failed", None)]
+#[case::below_what_a_failure_replaced(Standing::Followed, "4.1 4.0 4.2", "failed", Some(ACCEPT))]
+#[case::observed(Standing::Other, "4.2 4.0 4.2", "", None)]
+#[case::after_leave(Standing::Other, "4.0 4.0 4.2", "unowned", Some(ACCEPT_WEB))]
+#[case::a_commit_after_leave(
+    Standing::Other,
+    "07c3d1e 07c3d1e 9be01fa",
+    "unowned",
+    Some(ACCEPT_WEB)
+)]
+#[case::changed_after_leave(Standing::Other, "4.0 4.1 4.2", "unowned", None)]
+#[case::accepted_after_leave(Standing::Other, "4.0 4.0 4.2", "unowned option", None)]
+#[case::left_out(Standing::LeftOut, "4.0 4.0 4.2", "updated", Some(ACCEPT_WEB))]
+#[case::left_out_with_a_new_commit(Standing::LeftOut, "07c3d1e a41f00c 9be01fa", "updated", None)]
+#[case::dropped(
+    Standing::Dropped { target: "web".to_owned() },
+    "4.0 4.1 4.2",
+    "updated",
+    Some("kubectl release hold web -n shop")
+)]
+fn an_older_image_does_not_replace_one_that_belay_does_not_keep(
+    #[case] standing: Standing,
+    #[case] tags: &str,
+    #[case] facts: &str,
+    #[case] first_way: Option<&str>,
+) {
+    let KeptImage { chart, live, change, order, .. } = kept(tags);
+    let image = PassedImage {
+        workload: ObjectName { kind: "Deployment", namespace: "shop", name: "web" },
+        container: "app".parse().unwrap(),
+        chart: &chart,
+        running: &live,
+        order: &order,
+        change,
+        standing,
+        is_updated: facts.contains("updated"),
+        is_unowned: facts.contains("unowned"),
+        is_from_failed_upgrade: facts.contains("failed"),
+    };
+    let accept_image =
+        if facts.contains("option") { AcceptImage::Unnamed } else { AcceptImage::No };
+    let settings = Settings { accept_image, ..Settings::default() };
+
+    let refusal = image.refuse_older(&AnnotationPrefix::default(), &settings);
+
+    assert_eq!(first_ways(refusal), Vec::from_iter(first_way));
+}
+
+/// `others` are beside the Deployment `web`. `expected` is the value of `may-differ` that the refusal
+/// offers last, and with which the chart passes.
+#[rstest]
+#[case::a_worker("", "Deployment mail run=:4.0", Some("deployment/mail"))]
+#[case::an_init_container("", "StatefulSet db db=pg:17 init:seed=:4.0", Some("statefulset/db"))]
+#[case::a_cron_job("", "CronJob tidy run=:4.0", Some("cronjob/tidy"))]
+#[case::a_cron_job_without_a_group("", "CronJob tidy FOLLOW run=:4.0", Some("cronjob/tidy"))]
+#[case::a_daemon_set("", "DaemonSet agent FOLLOW run=:4.0", Some("daemonset/agent"))]
+#[case::one_more(
+    "@may-differ=cronjob/tidy",
+    "CronJob tidy run=:4.0; DaemonSet agent run=:4.0; Deployment mail run=:4.0",
+    Some("cronjob/tidy,daemonset/agent,deployment/mail")
+)]
+#[case::the_image_of_another_member(
+    "@group=g",
+    "Deployment www FOLLOW @group=g @image=r.example/ui ui=r.example/ui:4.0; \
+     Deployment mail run=r.example/ui:4.0",
+    Some("deployment/mail")
+)]
+#[case::followed_apart("", "Deployment worker FOLLOW run=:4.0", None)]
+#[case::suspended("", "CronJob tidy suspended run=:4.0", None)]
+#[case::the_migration("@before=schema", "CronJob schema run=:4.0", None)]
+#[case::observed("@mode=observe", "Deployment mail run=:4.0", None)]
+#[case::another_tag("", "Deployment mail run=:3.9", None)]
+#[case::only_a_guess("", "Deployment mail run=r.example/mail:4.0", None)]
+fn no_workload_of_the_followed_image_stays_behind(
+    #[case] settings: &str,
+    #[case] others: &str,
+    #[case] expected: Option<&str>,
+) {
+    let refuse = |more: &str| {
+        let chart = format!("Deployment web FOLLOW {settings} {more} app=:4.0; {others}");
+        ask(&chart, |chart, _| chart.refuse_settings())
+    };
+
+    let refusals = refuse("");
+
+    assert_eq!(refusals.len(), usize::from(expected.is_some()), "{refusals:?}");
+    for (refusal, value) in refusals.iter().zip(expected) {
+        assert!(refusal.fix.ends_with(&format!("`belay.dev/may-differ: {value}`")), "{refusal}");
+        assert_eq!(refuse(&format!("@may-differ={value}")), []);
+    }
 }
 
 #[test]

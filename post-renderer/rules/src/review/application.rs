@@ -10,16 +10,15 @@ use std::collections::BTreeSet;
 use belay_api::annotations::AnnotationKey;
 use belay_workload::{
     LiveContainer, WorkloadKind,
-    annotations::{AGREED_SETTINGS, Source},
-    image::ImageRef,
-    version::Version,
+    annotations::{AGREED_SETTINGS, MayDiffer},
 };
 
-use super::{Hint, Topic, followed_image};
+use super::{Hint, Topic, product::Unassigned};
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
     kept::KeptImage,
     parse_image,
+    refusal::Refusal,
 };
 
 /// The further settings that a workload takes from the one that is already followed.
@@ -33,12 +32,14 @@ pub(crate) struct ApplicationPart<'a> {
     pub(crate) containers: Vec<&'a LiveContainer>,
     /// Images in arguments or variables, which Belay never changes.
     pub(crate) arguments: Vec<&'a str>,
+    /// Whether one of the containers has the very image that a workload of the chart follows.
+    pub(crate) has_followed_image: bool,
 }
 
 /// The workloads of a chart that must run one version.
 #[derive(Debug)]
 pub(crate) struct Application<'a> {
-    chart: Chart<'a>,
+    pub(crate) chart: Chart<'a>,
     /// A followed workload, by which messages name the application. It is also the first part.
     pub(crate) main_workload: &'a ChartWorkload,
     pub(crate) parts: Vec<ApplicationPart<'a>>,
@@ -55,34 +56,24 @@ struct Addition<'a> {
 impl<'a> Application<'a> {
     /// Divides a chart into applications. `candidates` are the followed workloads whose settings
     /// fit their image.
-    pub(crate) fn find_all(chart: Chart<'a>, mut candidates: Vec<&'a ChartWorkload>) -> Vec<Self> {
-        sort_workloads(&mut candidates);
+    pub(crate) fn find_all(chart: Chart<'a>, candidates: &[&'a ChartWorkload]) -> Vec<Self> {
         let followed: BTreeSet<_> = candidates
             .iter()
             .flat_map(|candidate| candidate.followed())
             .map(|container| container.image.as_str())
             .collect();
-        let mut unassigned = possible_parts(chart);
+        let candidates: BTreeSet<_> = candidates.iter().copied().map(std::ptr::from_ref).collect();
+        let workloads = possible_parts(chart);
+        let mut unassigned = Unassigned::new(&workloads, &followed);
 
         let mut applications = Vec::new();
-        for main_workload in candidates {
-            // A workload that an earlier application has taken in starts none of its own.
-            let Some(position) =
-                unassigned.iter().position(|other| std::ptr::eq(*other, main_workload))
-            else {
+        for (position, &main_workload) in workloads.iter().enumerate() {
+            if !candidates.contains(&std::ptr::from_ref(main_workload)) {
                 continue;
-            };
-            let Some(product) = Product::new(main_workload, &followed) else { continue };
+            }
+            let Some(mut parts) = unassigned.take_parts(position) else { continue };
 
-            unassigned.remove(position);
-            let mut parts = Vec::from_iter(product.find_part(main_workload));
-            unassigned.retain(|workload| {
-                let Some(part) = product.find_part(workload) else { return true };
-                // An argument does not tie the workload's own image to this application.
-                let stays_unassigned = part.containers.is_empty();
-                parts.push(part);
-                stays_unassigned
-            });
+            drop_parts_that_may_differ(&mut parts);
             applications.push(Self {
                 chart,
                 main_workload,
@@ -102,8 +93,13 @@ impl<'a> Application<'a> {
 
     /// Returns the hints for everything that the application needs.
     pub(crate) fn find_hints(&self) -> Vec<Hint> {
-        let mut hints = Vec::from_iter(self.ungrouped_hint().or_else(|| self.left_out_hint()));
-        hints.extend(self.out_of_reach_hint());
+        let mut hints = Vec::new();
+        if let Some(Refusal { problem, fix, .. }) = self.refuse_left_behind() {
+            hints.push(Hint { is_refused: true, ..self.hint(Topic::Ungrouped, problem, fix) });
+        } else {
+            hints.extend(self.ungrouped_hint().or_else(|| self.left_out_hint()));
+            hints.extend(self.out_of_reach_hint());
+        }
 
         let mut members = self.updatable_parts().map(|part| part.workload);
         let hook = members.find_map(|member| self.chart.skipped_hook_hint(member));
@@ -122,7 +118,7 @@ impl<'a> Application<'a> {
             .filter(|part| self.can_update(part.workload) && !part.containers.is_empty())
     }
 
-    fn can_update(&self, workload: &ChartWorkload) -> bool {
+    pub(crate) fn can_update(&self, workload: &ChartWorkload) -> bool {
         workload.is_followable() && workload.namespace == self.main_workload.namespace
     }
 
@@ -164,7 +160,7 @@ impl<'a> Application<'a> {
             self.chart.applier.source(),
             names.join(", ")
         );
-        let hint = self.hint(Topic::Ungrouped, problem, self.how_to_add(&self.group_settings()));
+        let hint = self.hint(Topic::Ungrouped, problem, self.how_to_group());
         Some(Hint { is_note: outsiders.iter().all(|part| self.is_guessed_part(part)), ..hint })
     }
 
@@ -195,7 +191,7 @@ impl<'a> Application<'a> {
     /// The images that only Helm can change.
     fn out_of_reach_hint(&self) -> Option<Hint> {
         let mut names = Vec::new();
-        for ApplicationPart { workload, containers, arguments } in &self.parts {
+        for ApplicationPart { workload, containers, arguments, .. } in &self.parts {
             if !self.can_update(workload) && !containers.is_empty() {
                 let is_elsewhere = workload.namespace != self.main_workload.namespace;
                 names.push(if is_elsewhere { workload.to_string() } else { workload.short_name() });
@@ -217,6 +213,11 @@ impl<'a> Application<'a> {
         let advice = self.chart.how_to_deploy_with_helm(self.main_workload);
         let fix = format!("If the versions must match, {advice}");
         Some(Hint { is_note: true, ..self.hint(Topic::OutOfReach, problem, fix) })
+    }
+
+    /// Says how to put all the parts that Belay can update into one group.
+    pub(crate) fn how_to_group(&self) -> String {
+        self.how_to_add(&self.group_settings())
     }
 
     /// Lists the annotations to add, grouped by the workloads that need them. `shared` are the
@@ -291,6 +292,20 @@ impl<'a> Application<'a> {
     }
 }
 
+/// Leaves out the workloads that a followed part names in its annotation `may-differ`.
+fn drop_parts_that_may_differ(parts: &mut Vec<ApplicationPart<'_>>) {
+    let followed = parts.iter().filter(|part| part.workload.setting(AnnotationKey::Repo).is_some());
+    let texts: BTreeSet<_> =
+        followed.filter_map(|part| part.workload.setting(AnnotationKey::MayDiffer)).collect();
+    let lists: Vec<MayDiffer> = texts.iter().filter_map(|text| text.parse().ok()).collect();
+
+    // The first part is the main workload, which annotations that all parts share may name too.
+    let others = parts.split_off(parts.len().min(1));
+    parts.extend(others.into_iter().filter(|ApplicationPart { workload, .. }| {
+        !lists.iter().any(|list| list.contains(&workload.kind, &workload.name))
+    }));
+}
+
 /// The workloads that may belong to an application.
 fn possible_parts(chart: Chart<'_>) -> Vec<&ChartWorkload> {
     // A CronJob that is the template of a migration never runs by itself.
@@ -318,128 +333,4 @@ fn sort_workloads(workloads: &mut [&ChartWorkload]) {
 
 fn is_cron_job(workload: &ChartWorkload) -> bool {
     workload.kind == WorkloadKind::CronJob.as_str()
-}
-
-/// Tells which images belong with those of an application's main workload.
-struct Product<'a, 'f> {
-    main_workload: &'a ChartWorkload,
-    /// The containers that the main workload follows.
-    containers: Vec<&'a LiveContainer>,
-    /// The image of the first of them.
-    image: ImageRef,
-    /// Whether images of the same folder and tag count.
-    has_siblings: bool,
-    /// The images that any workload of the chart follows.
-    followed: &'f BTreeSet<&'a str>,
-}
-
-impl<'a, 'f> Product<'a, 'f> {
-    fn new(main_workload: &'a ChartWorkload, followed: &'f BTreeSet<&'a str>) -> Option<Self> {
-        let image = followed_image(main_workload)?;
-        let source: Source = main_workload.setting(AnnotationKey::Repo)?.parse().ok()?;
-        // A GitHub repository needs a tag pattern if it releases several products.
-        let is_monorepo =
-            !source.is_registry() && main_workload.setting(AnnotationKey::TagPattern).is_some();
-        let has_version =
-            source.fixed_tag().is_none() && image.tag().and_then(Version::find).is_some();
-        let has_siblings = has_version && !is_monorepo;
-        Some(Self {
-            main_workload,
-            containers: main_workload.followed(),
-            image,
-            has_siblings,
-            followed,
-        })
-    }
-
-    /// Returns the images of a workload that belong to this product, if there are any.
-    fn find_part(&self, workload: &'a ChartWorkload) -> Option<ApplicationPart<'a>> {
-        // A tag pattern selects one of a repository's products, so another pattern means another
-        // product, even with the same source.
-        if self.differs_in(workload, AnnotationKey::TagPattern) {
-            return None;
-        }
-
-        let containers = self.containers_of(workload);
-        let arguments: Vec<_> = workload
-            .argument_images
-            .iter()
-            .map(String::as_str)
-            .filter(|image| self.has_siblings && self.includes(workload, image))
-            .collect();
-        if containers.is_empty() && arguments.is_empty() {
-            return None;
-        }
-        Some(ApplicationPart { workload, containers, arguments })
-    }
-
-    fn containers_of(&self, workload: &'a ChartWorkload) -> Vec<&'a LiveContainer> {
-        // A workload that follows the same source at the same tag brings all that it follows.
-        let has_other_source = self.differs_in(workload, AnnotationKey::Repo);
-        let followed = if has_other_source { Vec::new() } else { workload.followed() };
-        let follows_same_version =
-            followed.iter().any(|container| self.has_same_tag(&container.image));
-        // Whoever lists a pod's containers has decided about the others.
-        let has_list = workload.setting(AnnotationKey::Repo).is_some()
-            && workload.setting(AnnotationKey::Container).is_some();
-
-        let mut containers = Vec::new();
-        for container in &workload.containers {
-            let is_left_out = has_list && !self.is_main_image(&container.image);
-            if (follows_same_version && followed.contains(&container))
-                || (!is_left_out && self.includes(workload, &container.image))
-            {
-                containers.push(container);
-            }
-        }
-        containers
-    }
-
-    /// Whether an image of this workload belongs to the product.
-    fn includes(&self, workload: &ChartWorkload, image: &str) -> bool {
-        // A hook of the followed image gets the running version, and has a hint of its own.
-        let is_hook = workload.runs != Runs::Always;
-        // Whoever gives a workload a source of its own has said that it is another product.
-        let has_other_source = self.differs_in(workload, AnnotationKey::Repo);
-        (!is_hook && self.is_main_image(image)) || (!has_other_source && self.is_sibling(image))
-    }
-
-    /// Whether a workload has a source, and another value of this setting than the main workload.
-    fn differs_in(&self, workload: &ChartWorkload, key: AnnotationKey) -> bool {
-        workload.setting(AnnotationKey::Repo).is_some()
-            && workload.setting(key) != self.main_workload.setting(key)
-    }
-
-    fn has_same_tag(&self, image: &str) -> bool {
-        parse_image(image).is_some_and(|image| image.tag() == self.image.tag())
-    }
-
-    fn is_main_image(&self, image: &str) -> bool {
-        self.containers.iter().any(|container| container.image == image)
-    }
-
-    fn is_sibling(&self, image: &str) -> bool {
-        self.has_siblings && !self.followed.contains(image) && are_siblings(&self.image, image)
-    }
-}
-
-/// Whether two images are in one registry folder and have the same tag.
-pub(crate) fn are_siblings(left: &ImageRef, right: &str) -> bool {
-    // This runs for every image of the chart and every application. Most images have another tag,
-    // and a search of the text rules them out much faster than parsing does.
-    if left.tag().is_some_and(|tag| !right.contains(tag)) {
-        return false;
-    }
-
-    let Some(right) = parse_image(right) else { return false };
-    // Docker Hub's official images share the folder `library`, but no publisher.
-    left.tag() == right.tag()
-        && left.repository().host() == right.repository().host()
-        && folder(left) == folder(&right)
-        && folder(left) != "library"
-}
-
-/// The path of an image's repository, without its last name.
-fn folder(image: &ImageRef) -> &str {
-    image.repository().path().rsplit_once('/').map_or("", |(folder, _)| folder)
 }

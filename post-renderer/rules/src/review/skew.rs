@@ -113,7 +113,7 @@ fn unfollowed_uses<'a>(
             let kept_image = kept.iter().find(|image| {
                 workload.has_kept_image(image) && image.container == container.name.name
             });
-            // By default the operator follows only Deployments. For any other kind, only an update
+            // The operator's `kinds` may have only Deployments. For any other kind, only an update
             // proves that the operator follows it.
             let is_updated = kept_image.is_some_and(|kept_image| kept_image.target.is_some());
             let is_watched = is_updated
@@ -229,7 +229,7 @@ mod tests {
         "Deployment web FOLLOW @group=g app=:4.0; StatefulSet queue FOLLOW @group=g run=:4.0",
         Some(("StatefulSet queue gets 4.0. `kubectl release doctor`", false)),
     )]
-    #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("ScaledJob batch gets 4.0. If the versions must match", false)))]
+    #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("ScaledJob batch gets 4.0. Belay cannot update", false)))]
     #[case::another_image_ahead("Deployment web FOLLOW app=:4.5; Deployment jobs run=r.example/jobs:4.5", Some(("Deployment jobs gets 4.5", false)))]
     #[case::an_argument_ahead("Deployment web FOLLOW app=:4.5 --image=:4.5", Some(("an argument of Deployment web gets 4.5", false)))]
     #[case::a_hook_behind("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", Some(("hook Job schema", false)))]

@@ -7,10 +7,10 @@ use belay_api::annotations::AnnotationKey;
 use belay_ownership::Ownership;
 use belay_render_rules::{
     FetchError, ImageDecision,
-    history::{ChartChange, PreviousObject},
+    history::PreviousObject,
     jobs,
     kept::Following,
-    refusal::{Downgrade, Refusal},
+    refusal::{Downgrade, PassedImage, Refusal, Standing},
     replicas::ApiKind,
 };
 use belay_workload::{WorkloadKind, annotations::LastApply, stored::piped::Piped};
@@ -20,57 +20,78 @@ use serde_json::Value;
 use crate::{
     cluster::ObjectRef,
     program::{
-        decide::{Decisions, PodVerdicts, change_in_chart},
-        read::{Reader, RelatedObjects, Run},
+        decide::{Decisions, PodVerdicts, change_in_chart, is_from_failed_upgrade},
+        read::{Reader, RelatedObjects, Run, Workload},
     },
     report::Report,
+    scan::Container,
 };
 
-/// Refuses each workload with a container that Belay follows now, and not after this upgrade.
-pub(super) fn find_unfollowed(
+/// Returns one refusal for each workload in which the chart's older image replaces a running one.
+pub(super) fn find_older_images(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
 ) -> Vec<Refusal> {
-    let pods = pods_without_acceptance(run, decisions);
-    pods.filter_map(|pod| check_unfollowed(run, related, pod)).collect()
+    let prefix = &run.context.cli.annotation_prefix;
+    // A member that goes to the version of its group may go down.
+    let pods = decisions.pods.iter().filter(|pod| !pod.workload.scanned.is_hook && !pod.catches_up);
+    let refusals = pods.filter_map(|pod| {
+        pod.containers()
+            .filter(|(_, verdict)| matches!(verdict.decision, ImageDecision::Pass { .. }))
+            .filter(|(_, verdict)| !verdict.is_accepted)
+            .filter_map(|(container, _)| passed_image(run, related, pod, container))
+            .find_map(|image| image.refuse_older(prefix, &run.settings))
+    });
+    refusals.collect()
 }
 
-fn check_unfollowed(
+/// Returns `None` unless the container exists, and runs another image than the chart's.
+fn passed_image<'a>(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
-    pod: &PodVerdicts<'_>,
-) -> Option<Refusal> {
+    pod: &'a PodVerdicts<'_>,
+    container: &'a Container,
+) -> Option<PassedImage<'a>> {
     let workload = pod.workload;
     let live = workload.live()?;
-    let applied = live.applied().owned;
+    let chart = container.image.as_deref()?;
+    let running = workload.live_image(container).filter(|running| *running != chart)?;
 
-    let downgrade = pod.containers().find_map(|(container, verdict)| {
-        let name = container.full_name();
-        let is_given_up = (workload.followed_now.contains(&name) || applied.contains(&name))
-            && workload.following(container) == Following::No
-            && matches!(verdict.decision, ImageDecision::Pass { .. });
-        if !is_given_up {
-            return None;
-        }
+    let name = container.full_name();
+    // If a tool has cleared all of `managedFields`, they say nothing about the image.
+    let has_owners = live.ownership.entries().next().is_some();
+    Some(PassedImage {
+        workload: workload.object_name(),
+        chart,
+        running,
+        order: &pod.order,
+        change: change_in_chart(run, related, workload, container, None),
+        standing: find_standing(workload, container),
+        is_updated: workload.is_updated(),
+        is_unowned: has_owners && live.image_owners(&name).is_empty(),
+        is_from_failed_upgrade: is_from_failed_upgrade(workload, container, running),
+        container: name,
+    })
+}
 
-        let chart = container.image.as_deref()?;
-        let downgrade = Downgrade::find(chart, workload.live_image(container)?, &pod.order)?;
-        // A new commit is no way back. Until Belay's first update, the chart decides anyway.
-        let is_chosen = change_in_chart(run, related, workload, container, None)
-            == ChartChange::Yes
-            && !(downgrade.is_certain() && workload.is_updated());
-        (!is_chosen).then_some(downgrade)
-    })?;
+fn find_standing(workload: &Workload<'_>, container: &Container) -> Standing {
+    if workload.following(container) != Following::No {
+        return if workload.is_only_observed() { Standing::Other } else { Standing::Followed };
+    }
 
-    let is_left = workload.upcoming_annotation(AnnotationKey::Repo).is_none();
-    Some(downgrade.refuse_unfollowed(
-        workload.to_string(),
-        workload.namespace,
-        workload.live_target_name().filter(|_| is_left).as_deref(),
-        &run.context.cli.annotation_prefix.key(AnnotationKey::Repo),
-        &run.settings,
-    ))
+    let name = container.full_name();
+    let was_followed = workload.followed_now.contains(&name)
+        || workload.live().is_some_and(|live| live.applied().owned.contains(&name));
+    if !was_followed {
+        return Standing::Other;
+    }
+
+    let is_dropped = workload.upcoming_annotation(AnnotationKey::Repo).is_none();
+    match workload.live_target_name() {
+        Some(target) if is_dropped => Standing::Dropped { target },
+        _ => Standing::LeftOut,
+    }
 }
 
 /// To Helm, a rename deletes one workload and creates another. The new one has no live image that

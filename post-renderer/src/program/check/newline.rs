@@ -6,7 +6,10 @@
 use std::cell::LazyCell;
 
 use belay_ownership::{Element, FieldPath};
-use belay_render_rules::{ObjectName, refusal::Refusal};
+use belay_render_rules::{
+    ObjectName,
+    refusal::{Refusal, describe_lost_newline},
+};
 use serde_json::Value;
 
 use crate::{
@@ -57,15 +60,7 @@ pub(super) fn check(run: &Run<'_>, report: &mut Report) -> Vec<Refusal> {
         };
 
         let ObjectRef { kind, namespace, name, .. } = observed.object_ref(object);
-        let verb = if is_certain { "loses" } else { "may lose" };
-        let loss = Refusal {
-            object: ObjectName { kind, namespace, name }.to_string(),
-            problem: format!("{path} {verb} its last newline"),
-            fix: "Unless the chart says `|-`, Helm cut it before belay ran: put a comment line \
-                  below that text in the template, or use Helm 4.2.4 or newer and end the file \
-                  with a newline"
-                .to_owned(),
-        };
+        let loss = describe_lost_newline(ObjectName { kind, namespace, name }, &path, is_certain);
         if is_certain && *helm_cuts {
             refusals.push(loss);
         } else {

@@ -21,7 +21,7 @@ pub(super) fn check(
     chart: Option<Chart<'_>>,
     report: &mut Report,
 ) -> Result<(), RunError> {
-    let mut refusals = downgrade::find_unfollowed(run, related, decisions);
+    let mut refusals = downgrade::find_older_images(run, related, decisions);
     refusals.extend(downgrade::find_renamed(run, reader, decisions, report));
     if let Some(chart) = chart {
         refusals.extend(check_images(run, related, decisions, chart));
@@ -45,8 +45,10 @@ fn check_images(
     decisions: &Decisions<'_>,
     chart: Chart<'_>,
 ) -> Vec<Refusal> {
-    // A pipe that does not know what the file said last time cannot tell a request from an old file.
-    let can_tell = |image: &&KeptImage| !run.is_pipe || image.earlier.is_some();
+    // A pipe that does not know what the file said last time cannot tell a request from an old file,
+    // unless the version is new.
+    let can_tell =
+        |image: &&KeptImage| !run.is_pipe || image.earlier.is_some() || image.is_new_version();
     let kept: Vec<_> = decisions.kept.iter().filter(can_tell).cloned().collect();
     chart.refuse_ignored_images(&kept, |image| unapproved(related, image), &run.settings)
 }

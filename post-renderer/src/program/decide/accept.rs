@@ -1,14 +1,17 @@
 //! Applies `--accept-image` to the verdicts about images.
 
+use std::collections::BTreeSet;
+
 use belay_render_rules::{
     accept::{self, AcceptImage, Candidate},
+    chart_tag::TagFacts,
     history::ChartChange,
     kept::is_higher,
 };
 
 use super::{
     PodVerdicts,
-    change::{change_in_chart, classify_tag},
+    change::{change_in_chart, is_from_failed_upgrade, tag_facts},
 };
 use crate::{
     program::{
@@ -35,13 +38,20 @@ pub(super) fn apply(
         }
     }
 
+    let changed = candidates.iter().filter(|candidate| candidate.is_changed);
+    let changed: BTreeSet<_> = changed.map(|candidate| candidate.chart).collect();
+    let others = Candidate::representatives(&candidates);
+
     for pod in pods {
         let workload = pod.workload;
         for (container, verdict) in pod.containers_mut() {
             let question = workload.question(container);
             let following = workload.following(container);
             let is_meant = |live: &str| {
-                candidate(run, related, workload, container, live).is_meant(&candidates)
+                let mut candidate = candidate(run, related, workload, container, live);
+                // A new member has no earlier image, and goes where the same image goes elsewhere.
+                candidate.is_changed |= workload.is_missing() && changed.contains(candidate.chart);
+                candidate.is_meant(&others, &run.settings)
             };
             report.hint(accept::decide(&question, verdict, following, is_meant, &run.settings));
         }
@@ -57,12 +67,18 @@ fn candidate<'a>(
     live: &str,
 ) -> Candidate<'a> {
     let chart = container.image.as_deref().unwrap_or_default().trim();
+    // Any change of the chart counts here, even one to the live image.
+    let is_changed = change_in_chart(run, related, workload, container, None) == ChartChange::Yes;
+    let order = related.order_of(workload);
+    let facts = tag_facts(related, workload, container, live, &order);
     Candidate {
         chart,
-        is_higher: is_higher(&related.order_of(workload), chart, live),
-        // Any change of the chart counts here, even one to the live image.
-        is_changed: change_in_chart(run, related, workload, container, None) == ChartChange::Yes,
-        tag: classify_tag(related, workload, container, live),
+        is_higher: is_higher(&order, chart, live),
+        // To undo a failed upgrade is no step back.
+        goes_back: facts.is_some_and(TagFacts::goes_back)
+            && !is_from_failed_upgrade(workload, container, live),
+        is_changed,
+        tag: facts.map(TagFacts::classify).unwrap_or_default(),
     }
 }
 

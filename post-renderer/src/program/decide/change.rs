@@ -5,7 +5,7 @@ use belay_render_rules::{
     history::ChartChange,
     kept,
 };
-use belay_workload::image::is_satisfied_by;
+use belay_workload::{image::is_satisfied_by, order::Order};
 
 use crate::{
     program::read::{RelatedObjects, Run, Workload},
@@ -38,8 +38,9 @@ pub(crate) fn change_in_chart(
         workload.change_of(name, chart).unwrap_or_else(|why| ChartChange::Unknown(why.to_string()))
     };
 
-    // A new container has no earlier image. It counts as unchanged if another one in its pod is.
-    let is_new = workload.live_image(container).is_none();
+    // A container that is new, or new to Belay, has no earlier version. It counts as unchanged if a
+    // followed one in its pod had its image.
+    let is_new = !workload.followed_now.contains(&container.full_name());
     if is_new && workload.followed_now.iter().any(|name| change_of(name) == ChartChange::No) {
         return ChartChange::No;
     }
@@ -63,7 +64,7 @@ pub(super) fn earlier_image<'a>(
 }
 
 /// Whether the last upgrade has failed, and has left its own image running.
-pub(super) fn is_from_failed_upgrade(
+pub(crate) fn is_from_failed_upgrade(
     workload: &Workload<'_>,
     container: &Container,
     live: &str,
@@ -84,13 +85,23 @@ pub(crate) fn classify_tag(
     container: &Container,
     live: &str,
 ) -> ChartTag {
-    let Some(chart) = container.image.as_deref() else { return ChartTag::Untried };
-    if workload.target_key().is_none() {
-        return ChartTag::Untried;
-    }
+    let order = related.order_of(workload);
+    tag_facts(related, workload, container, live, &order)
+        .map(TagFacts::classify)
+        .unwrap_or_default()
+}
+
+/// Returns `None` if the chart sets no image, or Belay will not follow the workload.
+pub(super) fn tag_facts<'a>(
+    related: &'a RelatedObjects<'_>,
+    workload: &'a Workload<'_>,
+    container: &'a Container,
+    live: &'a str,
+    order: &'a Order,
+) -> Option<TagFacts<'a>> {
+    let chart = container.image.as_deref()?.trim();
+    workload.target_key()?;
 
     let earlier = workload.earlier_chart_image(container);
-    let releases = related.releases_of(workload);
-    let order = &related.order_of(workload);
-    TagFacts { chart: chart.trim(), earlier, live, releases, order }.classify()
+    Some(TagFacts { chart, earlier, live, releases: related.releases_of(workload), order })
 }

@@ -37,6 +37,8 @@ pub(crate) struct PodVerdicts<'a> {
     pub(crate) order: Order,
     /// Whether the workload was deleted, and is created with the version that it ran.
     is_recreated: bool,
+    /// Whether it gets the chart's image because its group runs that.
+    pub(crate) catches_up: bool,
 }
 
 impl<'a> PodVerdicts<'a> {
@@ -83,8 +85,13 @@ pub(super) fn decide<'a>(
                 belay_render_rules::decide(&workload.question(container), &run.settings)
             });
             let order = related.order_of(workload);
-            let mut pod =
-                PodVerdicts { workload, order, verdicts: verdicts.collect(), is_recreated: false };
+            let mut pod = PodVerdicts {
+                workload,
+                order,
+                verdicts: verdicts.collect(),
+                is_recreated: false,
+                catches_up: false,
+            };
             restore_deleted_version(run, related, &mut pod, report);
             pods.push(pod);
         }
@@ -209,6 +216,18 @@ fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
             live.annotation(AnnotationKey::Repo).is_none()
                 || live.annotation(AnnotationKey::Group) != upcoming_group(workload, container)
         });
+        // What a container ran before Belay followed it is no version of the application. It gets
+        // the image of the rest of its pod, or else that of the group.
+        let is_followed_now =
+            |container: &Container| workload.followed_now.contains(&container.full_name());
+        let mut same =
+            workload.followed_containers().filter(|other| other.image == container.image);
+        if !is_new && !is_followed_now(container) && same.any(is_followed_now) {
+            continue;
+        }
+        let is_new =
+            is_new || (!is_followed_now(container) && workload.live_image(container).is_some());
+
         if verdict.decision == ImageDecision::PASS
             && let Some(member_verdict) =
                 kept::decide_group_member(&workload.question(container), is_new, to_copy)
@@ -232,7 +251,7 @@ fn catch_up_with_group(pod: &mut PodVerdicts<'_>, updated: &[&KeptImage]) {
         return;
     }
 
-    for (container, verdict) in pod.containers_mut() {
+    for (container, verdict) in workload.scanned.containers.iter().zip(&mut pod.verdicts) {
         let Some(group) = upcoming_group(workload, container) else { continue };
         let members = updated.iter().copied().filter(|member| {
             member.namespace == workload.namespace && member.group.as_deref() == Some(group)
@@ -244,6 +263,7 @@ fn catch_up_with_group(pod: &mut PodVerdicts<'_>, updated: &[&KeptImage]) {
                 kept::decide_member_left_behind(&workload.question(container), members)
         {
             *verdict = passed;
+            pod.catches_up = true;
         }
     }
 }

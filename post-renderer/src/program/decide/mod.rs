@@ -24,7 +24,7 @@ use belay_render_rules::{
 use serde_json::{Map, Value};
 
 pub(super) use self::{
-    change::{change_in_chart, classify_tag},
+    change::{change_in_chart, classify_tag, is_from_failed_upgrade},
     fields::{DecidedField, FieldLocation},
     images::PodVerdicts,
     loans::rolls_back_server_side,

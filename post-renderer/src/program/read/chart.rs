@@ -83,7 +83,7 @@ fn rendered_workloads(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<ChartW
     // The scan skips hooks, other kinds and arguments, so documents that may have any are parsed.
     // A CRD may mention any of these words in its schema.
     let containers = Finder::new("containers");
-    let words = [HOOK_ANNOTATION, "ScaledJob", "Rollout"].map(Finder::new);
+    let words = [HOOK_ANNOTATION, "ScaledJob", "Rollout", "suspend"].map(Finder::new);
     let definition = Finder::new("CustomResourceDefinition");
     let parsed = manifest.parse_objects(|body| {
         containers.find(body).is_some()
@@ -108,6 +108,7 @@ fn rendered_workloads(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<ChartW
             workloads.iter_mut().find(|known| known.is_same_object(&other))
         {
             scanned.argument_images = other.argument_images;
+            scanned.is_suspended = other.is_suspended;
         }
     }
     workloads
@@ -181,6 +182,7 @@ fn from_scanned(workload: &Workload<'_>, prefix: &AnnotationPrefix) -> ChartWork
         containers: containers.collect(),
         argument_images: Vec::new(),
         is_updated: workload.is_updated(),
+        is_suspended: false,
     }
 }
 

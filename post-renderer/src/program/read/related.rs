@@ -14,7 +14,7 @@ use belay_render_rules::{
     kept::is_higher,
     replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
 };
-use belay_workload::{image::is_same_version, order::Order};
+use belay_workload::{image::is_pinned_as, order::Order};
 use kube::Resource as _;
 use memchr::memmem::{self, Finder};
 use serde_json::Value;
@@ -137,7 +137,7 @@ impl<'a> RelatedObjects<'a> {
             .filter(|workload| {
                 workload.is_missing()
                     || self.is_behind_chart(workload)
-                    || has_changed_tag(run, workload)
+                    || may_ask_for_tag(run, workload)
                     || may_run_chosen_tag(workload)
                     || may_run_failed_upgrade(workload)
             })
@@ -318,8 +318,8 @@ fn may_run_failed_upgrade(workload: &Workload<'_>) -> bool {
     workload.followed_containers().any(|container| workload.may_run_failed_upgrade(container))
 }
 
-/// Whether the chart has changed a followed image to another one than the live one.
-fn has_changed_tag(run: &Run<'_>, workload: &Workload<'_>) -> bool {
+/// Whether a followed image is another one than the live one, and is changed or may be accepted.
+fn may_ask_for_tag(run: &Run<'_>, workload: &Workload<'_>) -> bool {
     workload.followed_containers().any(|container| {
         let Some(chart) = container.image.as_deref() else { return false };
         let Some(live) = workload.live_image(container) else { return false };
@@ -327,7 +327,8 @@ fn has_changed_tag(run: &Run<'_>, workload: &Workload<'_>) -> bool {
             Ok(change) => change != ChartChange::No,
             Err(_) => run.context.is_deploying(),
         };
-        may_be_changed && !is_same_version(chart, live)
+        let is_running = chart == live || is_pinned_as(chart, live);
+        (may_be_changed || run.settings.accept_image.is_given()) && !is_running
     })
 }
 

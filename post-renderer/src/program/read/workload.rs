@@ -9,7 +9,7 @@ use belay_api::{
 };
 use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
-    ImageQuestion, LiveState, Role,
+    ImageQuestion, LiveState, ObjectName, Owner, Role,
     by_hand::{Effect, Setting},
     history::{ChartChange, PreviousObject, UnknownPrevious},
     kept::Following,
@@ -94,7 +94,10 @@ impl<'a> Workload<'a> {
         };
         if is_piped {
             workload.last_apply = workload.live().and_then(LiveWorkload::last_apply);
-            let annotation = workload.last_apply.as_ref().and_then(LastApply::piped);
+            let annotation = match &workload.last_apply {
+                Some(apply) => apply.piped(),
+                None => workload.live().and_then(piped_without_apply),
+            };
             workload.piped = annotation.and_then(Piped::parse);
         }
         workload.followed_now = workload.live().map(LiveWorkload::followed).unwrap_or_default();
@@ -125,6 +128,14 @@ impl<'a> Workload<'a> {
 
     pub(crate) fn name(&self) -> &'a str {
         self.scanned.name.as_deref().unwrap_or("(no name)")
+    }
+
+    pub(crate) fn object_name(&self) -> ObjectName<'a> {
+        ObjectName {
+            kind: self.scanned.kind.as_str(),
+            namespace: self.namespace,
+            name: self.name(),
+        }
     }
 
     pub(crate) fn is(&self, object: ObjectRef<'_>) -> bool {
@@ -222,8 +233,9 @@ impl<'a> Workload<'a> {
     fn was_kept(&self, name: &ContainerName, live: &str) -> bool {
         let path = self.scanned.kind.image_path(name);
         if let Some(file) = self.earlier_file() {
-            return file.is_from_file(name, live) == Some(false)
-                && self.last_apply.as_ref().is_some_and(|apply| apply.owns(&path));
+            let is_from_pipe = self.last_apply.as_ref().is_some_and(|apply| apply.owns(&path))
+                || self.live().is_some_and(|live| live.image_owners(name).iter().any(is_creator));
+            return is_from_pipe && file.is_from_file(name, live) == Some(false);
         }
 
         // The revision then stores it together with a comment that records the chart's own value.
@@ -448,6 +460,19 @@ impl<'a> Workload<'a> {
             container.image.as_deref() != Some(image) && self.was_kept(&name, image)
         })
     }
+}
+
+/// The annotation `piped` of a workload that a pipe has created without `kubectl apply`. An export
+/// brings the annotation `release` along, and a person may have edited it.
+fn piped_without_apply(live: &LiveWorkload) -> Option<&str> {
+    let has_written = |key| live.annotation_owners(key).iter().any(is_creator);
+    let is_from_pipe = has_written(AnnotationKey::Piped) && !has_written(AnnotationKey::Release);
+    if is_from_pipe { live.annotation(AnnotationKey::Piped) } else { None }
+}
+
+/// Whether kubectl has written a whole manifest, and kept no copy of it.
+fn is_creator(owner: &Owner) -> bool {
+    matches!(owner.manager.as_str(), "kubectl-create" | "kubectl-replace")
 }
 
 impl fmt::Display for Workload<'_> {

@@ -108,7 +108,7 @@ async fn the_containers_of_one_image_move_together(
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way) -> Result<()> {
     let story = Story::start("shapes", way, "warn").await?;
-    let said = story.upgrade(&format!("{STRICT} --set=worker=true,hook=true")).await?;
+    let said = story.upgrade(&format!("{STRICT} --set=hook=true")).await?;
     ensure!(said.contains("Helm hook Job db-migrate-hook") == (way != Way::Helm3), "{said}");
     ensure!(story.plugin("doctor").await?.contains("RL304"));
     story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
@@ -116,18 +116,19 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     story.bed.push("1.1.0").await?;
     story.bed.wait("the offer", || release(&story.bed, "web", "1.1.0")).await?;
     let refusal = story.is_refused("--set=tag=1.1.0").await?;
-    let said = story.upgrade("").await?;
+    story.upgrade("").await?;
     story.has("job/db-migrate-hook", if way == Way::Helm3 { "1.0.0" } else { "1.0.1" }).await?;
-    ensure!(said.contains("but Deployment worker gets"), "{said}");
+    let said = story.is_refused("--set=worker=true").await?;
+    ensure!(said.contains("gives its image to Deployment worker"), "{said}");
 
-    // The hint about the hook offers `hooks: skip` only as a choice.
-    let is_needed = |line: &&str| line.starts_with("belay.dev/") && !line.contains("/hooks");
+    // The refusal offers `may-differ` only as a choice.
+    let is_needed = |line: &&str| line.starts_with("belay.dev/") && !line.contains("/may-differ");
     let lines: Vec<_> = said.split('`').filter(is_needed).collect();
     let values = tempfile::NamedTempFile::new()?;
     let group = lines.first().context("no line of values")?;
     let all = lines.join("\n  ");
     std::fs::write(&values, format!("podAnnotations:\n  {group}\nworkerAnnotations:\n  {all}\n"))?;
-    story.upgrade(&format!("--values={}", values.path().display())).await?;
+    story.upgrade(&format!("--set=worker=true --values={}", values.path().display())).await?;
     story.has("deploy/worker", "1.0.1").await?;
 
     // An approval would start 1.1.0 without its migration.

@@ -65,3 +65,16 @@ async fn no_way_into_a_version_skips_its_migration() -> Result<()> {
     )?;
     Ok(())
 }
+
+#[rstest]
+#[tokio::test]
+async fn no_older_version_starts_and_no_part_stays_behind(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
+    play(Bed::installed().await?, "versions", major).await
+}
+
+#[tokio::test]
+async fn the_first_pipes_keep_the_running_version() -> Result<()> {
+    play(Bed::installed().await?, "first-pipe", Major::Four).await
+}

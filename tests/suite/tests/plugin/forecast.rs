@@ -144,19 +144,19 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hook_that_helm_3_hides_is_found_in_the_record() -> Result<()> {
     const VALUES: &str = "--set jobs=true,migrateAt=test --post-renderer belay";
-    const UNGROUPED: &str = "CronJob nightly, but they are not in a group";
     let scene = Scene::new().await?;
     let doctor = async || {
         Cli::new(scene.cluster, &scene.namespace, &["doctor", "--release", "web"]).run().await.ok()
     };
     scene.helm(Major::Three, "install", VALUES).await?.ok()?;
-    has(&doctor().await?, &[UNGROUPED, "1 warning"])?;
+    ensure!(!doctor().await?.contains("the hook Job migrate"));
     scene.roll("1.1.0").await?;
     let skew =
         "the hook Job migrate runs registry.example/web:1.0.0 while Deployment web runs 1.1.0";
-    has(&doctor().await?, &[skew, "the post-renderer keeps", "2 warnings"])?;
+    has(&doctor().await?, &[skew, "the post-renderer keeps", "1 warning"])?;
     scene.helm(Major::Three, "upgrade", VALUES).await?.ok()?;
-    has(&doctor().await?, &["RL302", skew, "belay-image", "2 warnings"])?;
+    has(&doctor().await?, &["RL302", skew, "belay-image", "1 warning"])?;
     scene.helm(Major::Four, "upgrade", VALUES).await?.ok()?;
-    has(&doctor().await?, &[UNGROUPED, "1 warning"])
+    ensure!(!doctor().await?.contains("the hook Job migrate"));
+    Ok(())
 }

@@ -37,6 +37,7 @@ metadata:
     belay.dev/repo: acme/scale
     belay.dev/group: {{ has "apart" $has | ternary $name "scale" }}
     {{ if or (has "job" $has) (has "named" $has) }}belay.dev/hooks: skip{{ end }}
+    {{ if and (has "cron" $has) (not (has "member" $has)) }}belay.dev/may-differ: cronjob/sweep{{ end }}
     {{ if has "narrow" $has }}belay.dev/container: app{{ end }}
   {{- end }}
 spec:
@@ -77,6 +78,7 @@ macro_rules! update {
 }
 const UPDATE: Step = update!("7.4.0");
 const ACCEPT: &str = "--post-renderer belay --post-renderer-args=--accept-image";
+const ACCEPT_SCALE: &str = "--post-renderer belay --post-renderer-args=--accept-image=scale";
 const KEPT: &str = "would go on running in place of the chart's";
 const STRICT: &str = "--post-renderer belay --post-renderer-args=--strict";
 
@@ -118,10 +120,11 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 #[rstest]
 #[case::a_lower_tag(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0", STRICT, "scale:7.4.0"), Silent,
-    Upgrade("7.3.2", STRICT, "scale:7.4.0"), Warns("7.3.2 is overridden by the live 7.4.0 (belay cannot read the Releases"),
+    Upgrade("7.3.2", STRICT, "scale:7.4.0"), Silent,
     Fails("7.0.2", STRICT, "scale:7.4.0"), Warns("--strict refuses"),
     Upgrade("7.0.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
-    Upgrade("7.0.2", ACCEPT, "scale:7.0.2"), Upgrade("7.0.2", STRICT, "scale:7.0.2"), Silent,
+    Upgrade("7.0.2", ACCEPT, "scale:7.4.0"), Warns("--accept-image=scale"),
+    Upgrade("7.0.2", ACCEPT_SCALE, "scale:7.0.2"), Upgrade("7.0.2", STRICT, "scale:7.0.2"), Silent,
 ])]
 #[case::exhaustive_a_new_commit(IMAGES, &[
     Upgrade("9be01fa", "", "scale:9be01fa"), update!("c3d1e07"),
@@ -144,7 +147,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 ])]
 #[case::exhaustive_a_container_is_left_out(IMAGES, &[
     Upgrade("7.1.0 side", DEFAULT, "scale:7.1.0 scale:7.1.0"), update!("7.4.0", "7.4.0"),
-    Refuses("7.2.0 side narrow", DEFAULT, "would no longer follow that container"),
+    Refuses("7.2.0 side narrow", DEFAULT, "would no longer follow the container side"),
     Conflicts("7.4.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.4.0"),
     // The operator goes on applying an image as long as nobody else owns it.
     Client(&[update!("7.6.0", "7.4.0")]), Server(&[update!("7.6.0")]),

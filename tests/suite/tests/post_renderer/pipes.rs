@@ -100,7 +100,7 @@ const ACCEPTED: &str = r#"{"images":{"app":"till:7.2.0","proxy":"proxy:1.0.0"},"
 #[rstest]
 #[case::kept(FILE, "", "till:7.2.1", Some(KEPT))]
 #[case::with_the_report(FILE, "--report=json", "till:7.2.1", Some(KEPT))]
-#[case::accepted(&with_replicas(FILE, "1"), "--accept-image", "till:7.2.0", Some(ACCEPTED))]
+#[case::accepted(&with_replicas(FILE, "1"), "--accept-image=till", "till:7.2.0", Some(ACCEPTED))]
 #[case::offline(FILE, "--offline", "till:7.2.0", None)]
 #[case::input_from_helm_4(&from_helm_4(), "", "till:7.2.1", None)]
 #[case::shared_annotations(&with_shared_annotations(), "", "till:7.2.1", None)]
@@ -244,28 +244,34 @@ async fn a_changed_file_is_refused_if_it_would_run_the_wrong_version(
 #[case::an_earlier_belay(r#"belay.dev/piped: "true", "#)]
 #[case::an_export(r#"belay.dev/piped: '{"images":{"app":"till:7.2.0"}}', belay.dev/release: r, "#)]
 #[tokio::test]
-async fn without_the_last_file_a_new_tag_gets_only_a_warning(#[case] applied: &str) -> Result<()> {
+async fn without_the_last_file_only_a_higher_tag_is_refused(#[case] applied: &str) -> Result<()> {
     let pipe = Pipe::new(CLIENT_SIDE).await?;
     pipe.kubectl("apply", FILE.replace("annotations: {", &format!("annotations: {{{applied}")))
         .await?;
     pipe.release.apply_as_operator("till", &["app=till:7.5.0"]).await?;
 
-    let raised = pipe.belay(&FILE.replace("7.2.0", "7.6.0"), "").await?;
-    assert!(raised.stderr.contains("7.6.0 is overridden by the live 7.5.0"), "{}", raised.stderr);
+    pipe.belay(&FILE.replace("7.2.0", "7.6.0"), "").await?.refused(&["would go on running"]);
 
-    for ended in [raised, pipe.belay(&unfollowed(), "").await?] {
+    let lowered = pipe.belay(&FILE.replace("7.2.0", "7.1.0"), "").await?;
+    for ended in [lowered, pipe.belay(&unfollowed(), "").await?] {
         assert!(str::from_utf8(ended.passed())?.contains("image: till:7.5.0"), "{}", ended.stderr);
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn until_the_first_update_the_files_image_applies() -> Result<()> {
+async fn until_the_first_update_the_files_image_applies_unless_it_is_lower() -> Result<()> {
     let pipe = Pipe::new(CLIENT_SIDE).await?;
-    for tag in ["7.2.0", "7.3.0", "7.2.0"] {
+    for tag in ["7.2.0", "7.3.0"] {
         pipe.run("apply", &FILE.replace("7.2.0", tag)).await?;
         assert_eq!(pipe.get("..containers[0].image").await?, format!("till:{tag}"));
     }
+
+    pipe.belay(FILE, "")
+        .await?
+        .refused(&["would go back from till:7.3.0", "`belay --accept-image`"]);
+    pipe.kubectl("apply", pipe.belay(FILE, "--accept-image").await?.passed()).await?;
+    assert_eq!(pipe.get("..containers[0].image").await?, "till:7.2.0");
     Ok(())
 }
 

@@ -116,5 +116,6 @@ fn as_followed(used: &ImageUse, members: &[&ImageUse], advice: &Advice) -> Chart
         containers: vec![LiveContainer { name: used.container.clone(), image: used.image.clone() }],
         argument_images: Vec::new(),
         is_updated: false,
+        is_suspended: false,
     }
 }

@@ -147,7 +147,10 @@ impl Kind {
         };
 
         let mut metadata = json!({ "name": name, "labels": { "kind": format!("{self:?}") } });
-        let annotations = json!({ "belay.dev/repo": format!("acme/{name}") });
+        let annotations = json!({
+            "belay.dev/repo": format!("acme/{name}"),
+            "belay.dev/may-differ": format!("cronjob/{name}-cron"),
+        });
         if self == Self::PodImage {
             content["template"]["metadata"]["annotations"] = annotations;
         } else if self.is_followed() {
