@@ -32,7 +32,7 @@ pub fn may_wait_for_volume(pod: &Pod) -> bool {
         && !has_sandbox
 }
 
-/// Quotes the kubelet on the volume that this pod waits for. `events` have the reason `FailedMount`.
+/// Quotes the kubelet on the volume that a pod waits for. `events` have the reason `FailedMount`.
 pub fn describe(pod: &Pod, events: &[Event]) -> Option<String> {
     if !may_wait_for_volume(pod) {
         return None;

@@ -83,7 +83,7 @@ fn check_workload(
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
     }
 
-    // The fixes of the further checks need `belay`, and the check of the setup has the only way out.
+    // The fixes of the further checks need `belay`. The check of the setup has the only way out.
     if check_k3s(target.snapshot, target.prefix).is_some() {
         return findings;
     }

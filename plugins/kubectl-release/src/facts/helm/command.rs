@@ -2,7 +2,7 @@
 
 use belay_api::{AnnotationPrefix, shell::quote};
 
-/// Returns Helm's arguments for an upgrade with `belay`. The user must replace `CHART` and `VALUES`.
+/// Returns Helm's arguments for an upgrade with `belay`. The user replaces `CHART` and `VALUES`.
 pub fn upgrade_with_belay(
     release: &str,
     namespace: &str,

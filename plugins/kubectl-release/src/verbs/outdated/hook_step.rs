@@ -25,7 +25,7 @@ pub(super) struct HookChoice {
     pub migration: String,
 }
 
-/// Asks the rules of `belay` whether the `members` would skip a hook or a Job of the chart once they
+/// Asks the rules of `belay` whether the `members` would skip a hook or a Job once they
 /// have the advised settings. Returns `None` if not, or if their settings show a choice already.
 pub(super) fn find(
     members: &[&ImageUse],
