@@ -66,6 +66,14 @@ impl Evidence {
     }
 }
 
+/// Whether the last run has failed for something that kept its containers from starting, such as a
+/// missing Secret, whoever is blamed for that.
+pub(crate) fn was_kept_from_starting(release: &Release) -> bool {
+    let not_started = reason(release, CONTAINERS_STARTED);
+    let fail_fast = false;
+    reason(release, "Healthy").is_some_and(|cause| is_environmental(cause, not_started, fail_fast))
+}
+
 /// Whether the Release is known to work.
 pub fn is_proven(release: &Release) -> bool {
     // `fail_fast` only decides who is to blame for a failure, so either value would do.

@@ -17,7 +17,7 @@ pub fn is_running_unavailable(release: &Release) -> bool {
     is_running_healthy(release) && is_unavailable(release)
 }
 
-fn is_running_healthy(release: &Release) -> bool {
+pub(crate) fn is_running_healthy(release: &Release) -> bool {
     open_activation(release).is_some() && is_healthy(release)
 }
 

@@ -28,8 +28,8 @@ pub enum PodCause {
     Ended { pod: String, is_evicted: bool, message: String },
     /// A pod's node has stopped reporting.
     NodeLost { pod: String, node: String },
-    /// A pod runs, but is not ready.
-    NotReady { pod: String, container: Option<ContainerName> },
+    /// A pod runs, but is not ready. `after_loss` says how the pod that it replaces was lost.
+    NotReady { pod: String, container: Option<ContainerName>, after_loss: Option<String> },
     /// No followed container of a pod has run yet, and the kubelet reports no error.
     NotStarted { pod: String, waits_for: String },
     /// A pod is missing, and an old one is still being deleted.
@@ -77,10 +77,8 @@ impl PodCause {
             | Self::OnlyEndedPods { .. }
             | Self::Ended { .. }
             | Self::NodeLost { .. } => true,
-            Self::NotReady { .. }
-            | Self::NotStarted { .. }
-            | Self::OldPodStopping { .. }
-            | Self::NoPod => false,
+            Self::NotReady { after_loss, .. } => after_loss.is_some(),
+            Self::NotStarted { .. } | Self::OldPodStopping { .. } | Self::NoPod => false,
         }
     }
 
@@ -164,10 +162,16 @@ impl fmt::Display for PodCause {
             Self::NodeLost { pod, node } => {
                 write!(f, "the node {node} of pod {pod} has stopped reporting")
             }
-            Self::NotReady { pod, container: Some(container) } => {
-                f.write_str(&pods::describe_unready(pod, container))
+            Self::NotReady { pod, container, after_loss } => {
+                match container {
+                    Some(container) => f.write_str(&pods::describe_unready(pod, container))?,
+                    None => write!(f, "pod {pod} is not ready")?,
+                }
+                match after_loss {
+                    Some(loss) => write!(f, "; before that, {loss}"),
+                    None => Ok(()),
+                }
             }
-            Self::NotReady { pod, container: None } => write!(f, "pod {pod} is not ready"),
             Self::NotStarted { pod, waits_for } => {
                 write!(f, "pod {pod} has not started: {waits_for}")
             }

@@ -3,13 +3,32 @@
 use jiff::SignedDuration;
 
 use super::{ContainerFacts, Exit};
+use crate::support::time;
 
+/// The restarts after which a container counts as crashing. One restart is common while a pod
+/// starts, for example before its sidecar listens.
+pub(crate) const REPEATED_RESTARTS: i32 = 2;
+/// The kubelet forgets a container's crashes once it has run for this long.
+pub(super) const UPTIME_THAT_RESETS_BACK_OFF: SignedDuration = SignedDuration::from_mins(10);
 /// The exit codes of a process that the kubelet stopped: it exited on SIGTERM, was killed by
 /// SIGKILL, or was killed by SIGTERM.
 const STOPPED_BY_KUBELET: [i32; 3] = [0, 137, 143];
 /// The phrases in a `CreateContainerError` which show that the node's container runtime is at
 /// fault, and not the image.
 const RUNTIME_FAULT_PHRASES: [&str; 3] = ["deadline exceeded", "is reserved", "no space left"];
+/// The phrases with which registries and container runtimes say that an image does not exist, at
+/// least for the node's platform.
+const NO_IMAGE_PHRASES: [&str; 6] = [
+    "not found",
+    "manifest unknown",
+    "name unknown",
+    "no match for platform",
+    "no matching manifest",
+    "does not match the specified platform",
+];
+/// Those with which they forbid it. A plain 401 is not among them, because token services return it
+/// intermittently.
+const FORBIDDEN_PHRASES: [&str; 2] = ["denied", "403 forbidden"];
 
 /// Describes a container that does not crash, although the kubelet treats it as if it did.
 pub(crate) const EXITS_WITH_0: &str =
@@ -76,6 +95,42 @@ impl ContainerFacts {
         phrases.iter().any(|phrase| message.contains(phrase))
     }
 
+    pub(super) fn is_image_missing(&self) -> bool {
+        self.pull_error_mentions(&NO_IMAGE_PHRASES)
+    }
+
+    pub(super) fn is_image_forbidden(&self) -> bool {
+        self.pull_error_mentions(&FORBIDDEN_PHRASES)
+    }
+
+    fn pull_error_mentions(&self, phrases: &[&str]) -> bool {
+        let message = self.message.as_deref().unwrap_or_default().to_ascii_lowercase();
+        self.problem() == Some(Problem::ImagePull)
+            && phrases.iter().any(|phrase| message.contains(phrase))
+    }
+
+    /// Whether its image cannot run or does not exist. Any other pull error, such as a rate limit
+    /// or an expired password, would meet every version.
+    pub(super) fn has_unusable_image(&self) -> bool {
+        matches!(self.problem(), Some(Problem::InvalidImageName | Problem::ImageCannotRun))
+            || self.is_image_missing()
+    }
+
+    /// Whether the container runtime has not seen its last exit, because the node went down.
+    pub(super) fn was_lost(&self) -> bool {
+        self.exit.as_ref().is_some_and(|exit| exit.reason.as_deref() == Some("Unknown"))
+    }
+
+    /// Whether it has not been Ready since its node stopped it. After a reboot, the kubelet reports
+    /// an unknown exit, none at all, or the signal of the shutdown.
+    pub(super) fn is_back_from_reboot(&self) -> bool {
+        let was_told_to_stop = self.exit.as_ref().is_some_and(Exit::is_from_signal);
+        let was_stopped_by_node = self.was_lost()
+            || self.exit.is_none()
+            || (was_told_to_stop && !self.has_liveness_probe);
+        self.restarts > 0 && !self.has_recovered && was_stopped_by_node
+    }
+
     /// Summarizes its problem. The summary stays the same during one cycle of a crash loop, and
     /// between two attempts to pull.
     pub fn summary(&self) -> Option<ProblemSummary<'_>> {
@@ -132,11 +187,7 @@ impl ContainerFacts {
         }
 
         // The status does not say that a probe has failed, so this is a guess from the exit code.
-        // A container that runs out of memory also exits with 137.
-        if self.has_liveness_probe
-            && STOPPED_BY_KUBELET.contains(&exit.code)
-            && !exit.is_out_of_memory()
-        {
+        if self.has_liveness_probe && exit.is_from_signal() {
             return Some(format!("{}, probably stopped by its liveness probe", exit.describe()));
         }
         Some(exit.describe())
@@ -153,8 +204,21 @@ impl ContainerFacts {
         }
     }
 
+    /// Whether its last exit has followed another crash. The restarts count those of its whole
+    /// life, so they prove nothing if that exit came from a reboot, or after a long uptime.
+    pub(super) fn has_crashed_again(&self) -> bool {
+        let ran_long = self.last_uptime() >= Some(UPTIME_THAT_RESETS_BACK_OFF);
+        self.restarts >= REPEATED_RESTARTS && !self.was_lost() && !ran_long
+    }
+
+    /// How long it ran before its last exit.
+    pub(super) fn last_uptime(&self) -> Option<SignedDuration> {
+        let exit = self.exit.as_ref()?;
+        Some(time::between(exit.started?, exit.finished?))
+    }
+
     pub(super) fn keeps_exiting_with_0(&self) -> bool {
-        self.restarts > 1 && self.exit.as_ref().is_some_and(|exit| exit.code == 0)
+        self.has_crashed_again() && self.exit.as_ref().is_some_and(|exit| exit.code == 0)
     }
 
     /// Whether it is an init container that has exited successfully.
@@ -180,6 +244,12 @@ impl Exit {
             Some(reason) => format!("exit code {} ({reason})", self.code),
             None => format!("exit code {}", self.code),
         }
+    }
+
+    /// Whether it looks as if the container was told to stop. One that runs out of memory also
+    /// exits with 137.
+    fn is_from_signal(&self) -> bool {
+        STOPPED_BY_KUBELET.contains(&self.code) && !self.is_out_of_memory()
     }
 
     pub(super) fn is_out_of_memory(&self) -> bool {

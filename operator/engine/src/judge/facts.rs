@@ -80,6 +80,20 @@ impl RolloutFacts {
         self.recreates || all_may_be_unavailable
     }
 
+    /// The replicas, less those that the strategy allows to be unavailable, but at least one.
+    pub(crate) fn needed_pods(&self) -> i32 {
+        self.desired_replicas.saturating_sub(self.max_unavailable).max(1)
+    }
+
+    /// Since when the workload's controller has reported too few available pods, if it does now.
+    pub(crate) fn unavailable_since(&self) -> Option<Timestamp> {
+        let reported = self.availability?;
+        if !self.is_observed() || reported.available {
+            return None;
+        }
+        Some(reported.since.unwrap_or(Timestamp::MIN))
+    }
+
     /// Whether `availability` says when a shortage began. Otherwise its time moves with each pod
     /// that is replaced.
     pub(crate) fn dates_shortage(&self) -> bool {
@@ -198,6 +212,10 @@ pub struct PodFacts {
     /// Why a kubelet has ended or rejected it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<PodEnd>,
+    /// Why a kubelet has ended the pod that had its name before. A StatefulSet deletes such a pod
+    /// at once, so only a watch sees that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_end: Option<PodEnd>,
     /// Why the scheduler cannot place it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unschedulable: Option<String>,
@@ -234,8 +252,18 @@ impl PodFacts {
 
     /// When it stopped being Ready, if it has been and is not now. A kubelet dates the first
     /// `Ready=False` from the moment when it accepts the pod, so that is no loss.
-    pub(super) fn lost_readiness_at(&self) -> Option<Timestamp> {
+    pub(crate) fn lost_readiness_at(&self) -> Option<Timestamp> {
         self.ready_changed.filter(|_| !self.ready && self.ready_changed > self.started)
+    }
+
+    /// Its end, unless that only follows from its deletion.
+    pub fn unplanned_end(&self) -> Option<&PodEnd> {
+        self.end.as_ref().filter(|end| end.is_evicted || !self.deleting)
+    }
+
+    /// Since when it has not been Ready, if it is not.
+    pub(super) fn unready_since(&self) -> Timestamp {
+        self.lost_readiness_at().unwrap_or(self.created)
     }
 }
 

@@ -3,16 +3,17 @@
 //! The cause comes only from the status of the pods and of the workload, which needs no Events.
 
 use belay_api::{Duration, limits};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{
     ContainerCause, ContainerFacts, ContainerFailure, KindFacts, PodCause, PodFacts, Problem,
-    RolloutFacts, TroubleKind,
-    health::{self, REPEATED_RESTARTS},
-    lost,
+    RolloutFacts, TroubleKind, health, lost,
     pods::{self, MAX_MESSAGE},
 };
-use crate::annotations::ContainerName;
+use crate::{annotations::ContainerName, support::time};
+
+/// For how long the loss of a pod explains that its replacement is not ready.
+const USUAL_START: SignedDuration = SignedDuration::from_mins(1);
 
 /// Finds the cause that tells most. Returns `None` if no pod fails or is missing, or if the cause
 /// would be in pods that are unknown.
@@ -39,8 +40,8 @@ pub fn find_cause(
         .or_else(|| why_not_created(facts))
         .or_else(|| find_unschedulable(&new_pods))
         .or_else(|| only_ended_pods(facts).map(|pods| PodCause::OnlyEndedPods { pods }))
-        .or_else(|| lost::find_loss(facts, all_pods, now))
-        .or_else(|| find_unready(&new_pods, followed));
+        .or_else(|| lost::find_lost_node(facts, all_pods))
+        .or_else(|| find_loss_or_unready(facts, all_pods, &new_pods, followed, now));
     if cause.is_some() {
         return cause;
     }
@@ -125,7 +126,7 @@ fn failure_of(
         return Some(ContainerFailure::CleanExit);
     }
     Some(ContainerFailure::Crash {
-        is_repeated: container.restarts >= REPEATED_RESTARTS,
+        is_repeated: container.has_crashed_again(),
         is_out_of_memory: container.exit.as_ref().is_some_and(super::Exit::is_out_of_memory),
         exit: container.describe_exit().map(|exit| limits::clip(&exit, MAX_MESSAGE)),
     })
@@ -144,12 +145,34 @@ fn find_unschedulable(pods: &[&PodFacts]) -> Option<PodCause> {
     })
 }
 
+/// The loss of a pod explains why its replacement is not ready at first. If that lasts, the
+/// replacement has a problem of its own, which comes first.
+fn find_loss_or_unready(
+    facts: &RolloutFacts,
+    all_pods: &[PodFacts],
+    new_pods: &[&PodFacts],
+    followed: &[ContainerName],
+    now: Timestamp,
+) -> Option<PodCause> {
+    let Some(loss) = lost::find_loss(facts, all_pods) else {
+        return find_unready(new_pods, followed, None);
+    };
+
+    let mut slow_pods = new_pods.to_vec();
+    slow_pods.retain(|pod| time::after_signed(pod.unready_since(), USUAL_START) <= now);
+    find_unready(&slow_pods, followed, Some(loss.to_string())).or(Some(loss))
+}
+
 /// Prefers a pod in which a followed container has run.
-fn find_unready(pods: &[&PodFacts], followed: &[ContainerName]) -> Option<PodCause> {
+fn find_unready(
+    pods: &[&PodFacts],
+    followed: &[ContainerName],
+    after_loss: Option<String>,
+) -> Option<PodCause> {
     let mut unready = pods.iter().filter(|pod| !pod.ready);
     if let Some(pod) = unready.clone().find(|pod| pods::has_release_started(pod, followed)) {
         let container = pods::unready_container(pod, followed).map(|unready| unready.name.clone());
-        return Some(PodCause::NotReady { pod: pod.name.clone(), container });
+        return Some(PodCause::NotReady { pod: pod.name.clone(), container, after_loss });
     }
 
     let pod = unready.next()?;

@@ -3,16 +3,13 @@
 use belay_api::Duration;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{ContainerFacts, EXITS_WITH_0, PodFacts, Problem, pods};
+use super::{
+    ContainerFacts, EXITS_WITH_0, PodFacts, Problem, container::UPTIME_THAT_RESETS_BACK_OFF, pods,
+};
 use crate::{annotations::ContainerName, settings::Timings, support::time};
 
-/// The restarts after which a container counts as crashing. One restart is common while a pod
-/// starts, for example before its sidecar listens.
-pub(crate) const REPEATED_RESTARTS: i32 = 2;
 /// How soon the kubelet restarts a container, unless that has crashed shortly before.
 const IMMEDIATE_RESTART: SignedDuration = SignedDuration::from_secs(5);
-/// The kubelet forgets a container's crashes once it has run for this long.
-const UPTIME_THAT_RESETS_BACK_OFF: SignedDuration = SignedDuration::from_mins(10);
 
 /// The pods that are in a crash loop.
 #[derive(Debug, Default)]
@@ -56,7 +53,7 @@ pub(super) fn is_looping(
     now: Timestamp,
     wake: &mut Option<Timestamp>,
 ) -> bool {
-    if container.restarts < REPEATED_RESTARTS {
+    if !container.has_crashed_again() {
         return false;
     }
     if container.running {
@@ -93,7 +90,7 @@ fn wake_if_ahead(moment: Option<Timestamp>, now: Timestamp, wake: &mut Option<Ti
 pub(super) fn stable_at(container: &ContainerFacts, min_uptime: Duration) -> Option<Timestamp> {
     let started = container.started?;
     // The kubelet has forgotten the crashes before a longer uptime, so that one does not count.
-    let twice_last_uptime = match last_uptime(container) {
+    let twice_last_uptime = match container.last_uptime() {
         Some(uptime) if uptime < UPTIME_THAT_RESETS_BACK_OFF => {
             uptime.saturating_mul(2).min(UPTIME_THAT_RESETS_BACK_OFF)
         }
@@ -114,12 +111,6 @@ pub(super) fn has_recovered(container: &ContainerFacts, ready_until: Timestamp) 
     recovered_at.is_some_and(|recovered_at| recovered_at < ready_until)
 }
 
-/// How long the container ran before its last exit.
-fn last_uptime(container: &ContainerFacts) -> Option<SignedDuration> {
-    let exit = container.exit.as_ref()?;
-    Some(time::between(exit.started?, exit.finished?))
-}
-
 /// Describes a pod of the current template that keeps crashing or cannot pull its image.
 pub(crate) fn describe_pod_that_cannot_run(
     observed: &[PodFacts],
@@ -128,7 +119,7 @@ pub(crate) fn describe_pod_that_cannot_run(
     pods::new_containers(observed).find_map(|(pod, container)| match container.problem()? {
         // A missing Secret or an overloaded node is not the image's fault.
         Problem::Config | Problem::Runtime => None,
-        Problem::Crash if container.restarts < REPEATED_RESTARTS => None,
+        Problem::Crash if !container.has_crashed_again() => None,
         _ => pods::describe_followed_first(observed, pod, container, followed),
     })
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use super::{ContainerFacts, PodFacts, Problem, RolloutLimits, health, pods};
+use super::{ContainerFacts, PodFacts, Problem, REPEATED_RESTARTS, RolloutLimits, health, pods};
 use crate::stored::failure_log::LogSource;
 
 /// What speaks for a container's log. The variants go from the weakest sign to the strongest.
@@ -62,7 +62,7 @@ fn symptom(container: &ContainerFacts, limits: &RolloutLimits, now: Timestamp) -
         container.problem() == Some(Problem::Crash)
     };
 
-    if has_crashed && container.restarts >= health::REPEATED_RESTARTS {
+    if has_crashed && container.restarts >= REPEATED_RESTARTS {
         Some(Symptom::CrashedRepeatedly)
     } else if has_crashed && !container.ready {
         Some(Symptom::Crashed)

@@ -11,14 +11,9 @@ use crate::support::time;
 
 /// How long after the loss of a pod its replacement or the workload's status may follow.
 const FOLLOWS_WITHIN: SignedDuration = SignedDuration::from_mins(1);
-/// A replacement that is unready for this long has a problem of its own.
-const LONGEST_START: SignedDuration = SignedDuration::from_mins(10);
 
-pub(super) fn find_loss(
-    facts: &RolloutFacts,
-    all_pods: &[PodFacts],
-    now: Timestamp,
-) -> Option<PodCause> {
+/// Finds a pod that still holds its place on a lost node.
+pub(super) fn find_lost_node(facts: &RolloutFacts, all_pods: &[PodFacts]) -> Option<PodCause> {
     if facts.available >= facts.desired_replicas {
         return None;
     }
@@ -27,19 +22,17 @@ pub(super) fn find_loss(
     let replaces_pods =
         facts.kind == KindFacts::Deployment && pods::new_pods(all_pods).next().is_some();
     let unreplaced = all_pods.iter().filter(|pod| !pod.deleting || !replaces_pods);
-    if let Some(cause) = first_cause(unreplaced.filter(|pod| pod.lost_node.is_some())) {
-        return Some(cause);
-    }
+    first_cause(unreplaced.filter(|pod| pod.lost_node.is_some()))
+}
 
-    let unready = pods::new_pods(all_pods).filter(|pod| !pod.ready);
-    let unready_since = unready.map(|pod| pod.lost_readiness_at().unwrap_or(pod.created)).min();
-    if unready_since.is_some_and(|since| time::after_signed(since, LONGEST_START) < now) {
+/// Finds a pod that was lost in the present shortage.
+pub(super) fn find_loss(facts: &RolloutFacts, all_pods: &[PodFacts]) -> Option<PodCause> {
+    if facts.available >= facts.desired_replicas {
         return None;
     }
 
-    let reported = facts.availability.filter(|reported| !reported.available);
-    let began =
-        reported.and_then(|reported| reported.since).into_iter().chain(unready_since).min()?;
+    let unready = pods::new_pods(all_pods).filter(|pod| !pod.ready);
+    let began = unready.map(PodFacts::unready_since).chain(facts.unavailable_since()).min()?;
     first_cause(
         all_pods
             .iter()
@@ -59,14 +52,13 @@ fn first_cause<'p>(pods: impl Iterator<Item = &'p PodFacts>) -> Option<PodCause>
     losses.min_by_key(|(order, _)| *order).map(|(_, cause)| cause)
 }
 
-/// How a pod was lost, if it was.
+/// How a pod was lost, or the one that had its name before.
 fn loss_of(pod: &PodFacts) -> Option<PodCause> {
     if let Some(node) = &pod.lost_node {
         return Some(PodCause::NodeLost { pod: pod.name.clone(), node: node.clone() });
     }
 
-    // Every pod that is deleted ends too.
-    let end = pod.end.as_ref().filter(|_| !pod.deleting)?;
+    let end = pod.unplanned_end().or(pod.earlier_end.as_ref())?;
     let message = limits::clip(&end.message, pods::MAX_MESSAGE);
     Some(PodCause::Ended { pod: pod.name.clone(), is_evicted: end.is_evicted, message })
 }

@@ -4,6 +4,7 @@
 //! even `ProgressDeadlineExceeded` can describe an earlier rollout, some for milliseconds and some
 //! indefinitely. The verdict therefore rests on the replica counts of the current generation.
 
+mod blame;
 mod cause;
 mod container;
 mod facts;
@@ -27,6 +28,12 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
+pub(crate) use self::{
+    blame::Blame,
+    container::{EXITS_WITH_0, REPEATED_RESTARTS},
+    shortage::Shortage,
+    stuck::unready_old_pods,
+};
 pub use self::{
     cause::{ContainerCause, ContainerFailure, PodCause},
     container::{Problem, ProblemSummary},
@@ -39,7 +46,6 @@ pub use self::{
     rollout::judge,
     stuck::stuck_pods,
 };
-pub(crate) use self::{container::EXITS_WITH_0, shortage::Shortage, stuck::unready_old_pods};
 use crate::annotations::ContainerName;
 
 /// The parameters that a rollout is judged by.

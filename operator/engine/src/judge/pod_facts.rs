@@ -53,6 +53,7 @@ impl PodFacts {
                 || is_node_lost,
             lost_node: node.filter(|_| is_node_lost).cloned(),
             end,
+            earlier_end: None,
             unschedulable: why_unschedulable(conditions),
             containers: containers(pod),
             volumes: pod.spec.as_ref().map(describe_volumes).unwrap_or_default(),

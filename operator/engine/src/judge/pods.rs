@@ -22,18 +22,6 @@ pub(super) const CRASH_LOOP_RESTARTS: i32 = 3;
 const ENDED_PODS: usize = 3;
 /// The longest quotation from another program's message.
 pub(super) const MAX_MESSAGE: usize = 500;
-/// The phrases with which registries and container runtimes say that an image does not exist or is
-/// forbidden. A plain 401 is not among them, because token services return it intermittently.
-const NO_IMAGE_PHRASES: [&str; 8] = [
-    "not found",
-    "manifest unknown",
-    "name unknown",
-    "denied",
-    "403 forbidden",
-    "no match for platform",
-    "no matching manifest",
-    "does not match the specified platform",
-];
 
 /// A problem that can fail a rollout before its deadline.
 pub(crate) struct EarlyFailure {
@@ -154,6 +142,7 @@ fn is_in_crash_loop(pod: &PodFacts, container: &ContainerFacts, limits: &Rollout
         if container.running { CRASH_LOOP_RESTARTS + 1 } else { CRASH_LOOP_RESTARTS };
     container.problem() == Some(Problem::Crash)
         && container.restarts >= restarts_needed
+        && !container.was_lost()
         && pod.created >= limits.pods_since
 }
 
@@ -168,9 +157,7 @@ pub(crate) fn is_broken(pod: &PodFacts) -> bool {
 
 /// Whether the pull error is permanent. It is not if another new pod has pulled the same image.
 fn has_no_image(pods: &[PodFacts], container: &ContainerFacts) -> bool {
-    let Some(message) = &container.message else { return false };
-    let message = message.to_ascii_lowercase();
-    NO_IMAGE_PHRASES.iter().any(|phrase| message.contains(phrase)) && !was_pulled(pods, container)
+    (container.is_image_missing() || container.is_image_forbidden()) && !was_pulled(pods, container)
 }
 
 fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
@@ -322,9 +309,10 @@ pub(super) fn evidence_against(
     limits: &RolloutLimits,
 ) -> Option<String> {
     let pod = new_pods(pods).find(|pod| {
+        let has_served = existed_before(pod, succeeded) && !is_rebooting(pod);
         !pod.ready
             && pod.unschedulable.is_none()
-            && (existed_before(pod, succeeded) || has_followed_crash_loop(pod, limits))
+            && (has_served || has_followed_crash_loop(pod, limits))
     })?;
 
     let followed = &limits.followed_containers;
@@ -332,6 +320,11 @@ pub(super) fn evidence_against(
     let problem =
         containers.find_map(|container| describe_followed_first(pods, pod, container, followed));
     Some(problem.unwrap_or_else(|| why_not_ready(pod, followed)))
+}
+
+/// Whether the pod starts again after its node went down, like one that replaces a lost pod.
+fn is_rebooting(pod: &PodFacts) -> bool {
+    pod.containers.iter().any(|container| container.was_lost() && !container.has_recovered)
 }
 
 fn has_followed_crash_loop(pod: &PodFacts, limits: &RolloutLimits) -> bool {
@@ -407,6 +400,7 @@ pub(super) fn describe_restarting_pod(
         pod.ready
             && pod.created >= limits.applied_at
             && container.restarts >= CRASH_LOOP_RESTARTS
+            && !container.was_lost()
             && stopped.is_some_and(|stopped| stopped > succeeded)
             && (limits.followed_containers.contains(&container.name)
                 || existed_before(pod, succeeded))

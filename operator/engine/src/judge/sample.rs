@@ -4,7 +4,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use super::{ContainerFacts, PodFacts, health::REPEATED_RESTARTS, pods::CRASH_LOOP_RESTARTS};
+use super::{ContainerFacts, PodFacts, REPEATED_RESTARTS, pods::CRASH_LOOP_RESTARTS};
 use crate::stored::comparison::PodSample;
 
 impl PodSample {

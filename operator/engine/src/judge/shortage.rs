@@ -1,43 +1,77 @@
-//! Judges a shortage of pods after the verdict: how long it may last, and whether the image may be
-//! the reason.
+//! Judges how long a shortage of pods may last.
+//!
+//! Every rollout, restart and scale-up lacks pods for a while, and must raise no alarm. So this
+//! lists what is harmless: a pod that starts, waits for a node or stops, within its deadline. The
+//! rule is the same whoever has begun the change, and whatever Belay is doing meanwhile.
 
 use belay_api::Duration;
 use jiff::Timestamp;
 
-use super::{ContainerFacts, KindFacts, PodFacts, Problem, RolloutFacts, health, pods};
-use crate::{annotations::ContainerName, support::time};
+use super::{KindFacts, PodFacts, RolloutFacts, pods};
+use crate::support::time;
+
+/// The deadline of a pod that is neither starting nor stopping.
+const AT_ONCE: Timestamp = Timestamp::MIN;
 
 /// A time with too few available pods.
 pub(crate) struct Shortage<'s> {
     pub(crate) facts: &'s RolloutFacts,
     pub(crate) pods: &'s [PodFacts],
     pub(crate) since: Timestamp,
-    /// How long a pod may take to start.
+    /// How long a pod may take to start or to stop.
     pub(crate) deadline: Duration,
 }
 
 impl Shortage<'_> {
-    /// If pods are missing only because they are starting, the time at which they are overdue.
-    /// `served` is a time at which the workload was available. An older pod is starting only if it
-    /// has not lost its readiness since, as after a scale-up during the bake.
-    pub(crate) fn starting_until(&self, served: Timestamp) -> Option<Timestamp> {
-        let new_pods = pods::new_pods(self.pods);
-        let unready = new_pods.clone().filter(|pod| !pod.ready);
-        if unready.clone().any(pods::is_broken) {
+    /// When the shortage stops being harmless. Returns `None` if the missing pods do not exist and
+    /// nothing shows why, which also happens for a moment between two pods.
+    pub(crate) fn overdue_at(&self) -> Option<Timestamp> {
+        let latest_start = self.latest_start();
+        let unready = self.pods.iter().filter(|pod| !pod.ready && !pod.deleting);
+        let mut deadlines: Vec<_> =
+            unready.filter_map(|pod| self.start_deadline(pod, latest_start)).collect();
+        deadlines.sort();
+
+        // The pods that the workload can do without must not raise an alarm while the others start.
+        let spare = self.facts.desired_replicas.saturating_sub(self.facts.needed_pods());
+        if let Some(deadline) = deadlines.get(usize::try_from(spare).unwrap_or_default()) {
+            return Some(*deadline);
+        }
+
+        let is_refused = self.facts.replica_failure.is_some();
+        deadlines.extend(if is_refused { Some(AT_ONCE) } else { self.stop_deadline() });
+        deadlines.extend(self.min_ready_deadline());
+        deadlines.into_iter().max()
+    }
+
+    /// When an unready pod is overdue. Returns `None` for one that has ended or is about to,
+    /// because its replacement counts in its place.
+    fn start_deadline(&self, pod: &PodFacts, latest_start: Timestamp) -> Option<Timestamp> {
+        if pod.disrupted {
+            let keeps_its_place = pod.lost_node.is_some() && pod.end.is_none();
+            return keeps_its_place.then_some(AT_ONCE);
+        }
+        if pods::is_broken(pod) || pod.lost_readiness_at().is_some() {
+            return Some(AT_ONCE);
+        }
+        Some(time::after(pod.created.min(latest_start), self.deadline))
+    }
+
+    /// A StatefulSet, or a Deployment with `Recreate`, creates a pod only when the old one is gone.
+    /// On a lost node, nothing stops a pod.
+    fn stop_deadline(&self) -> Option<Timestamp> {
+        let mut stopping = self.pods.iter().filter(|pod| pod.deleting && pod.lost_node.is_none());
+        stopping.next().map(|_| time::after(self.since, self.deadline))
+    }
+
+    /// A Ready pod becomes available after `minReadySeconds`, once its controller has seen it.
+    fn min_ready_deadline(&self) -> Option<Timestamp> {
+        let ready = self.pods.iter().filter(|pod| pod.ready && !pod.deleting);
+        let available = usize::try_from(self.facts.available).unwrap_or_default();
+        if ready.clone().count() <= available {
             return None;
         }
-
-        if let Some(oldest) = unready.min_by_key(|pod| pod.created) {
-            let is_starting = oldest.created >= served || oldest.lost_readiness_at() < Some(served);
-            let start = oldest.created.min(self.latest_start());
-            return is_starting.then(|| time::after(start, self.deadline));
-        }
-
-        // All are Ready, so the newest waits for `minReadySeconds` or the workload's controller.
-        let wanted = self.facts.desired_replicas.try_into().unwrap_or_default();
-        let all_exist = new_pods.clone().count() >= wanted;
-        let newest = new_pods.max_by_key(|pod| pod.created)?;
-        (all_exist || newest.created >= served).then(|| time::after(newest.created, self.deadline))
+        ready.map(|pod| time::after(pod.created, self.deadline)).max()
     }
 
     /// The latest time from which a deadline may count. Pods that replace lost pods share one, or
@@ -55,50 +89,5 @@ impl Shortage<'_> {
         }
         let first_created = self.pods.iter().filter(|pod| pod.is_new).map(|pod| pod.created).min();
         first_created.map_or(last_progress, |created| created.max(last_progress))
-    }
-
-    /// From when on a pod fails in a way that another image may end. Returns `None` if none does,
-    /// as when pods are refused, evicted or without a node. `min_uptime` is as for `find_cause`.
-    pub(crate) fn image_suspected_from(
-        &self,
-        followed: &[ContainerName],
-        min_uptime: Option<Duration>,
-        now: Timestamp,
-    ) -> Option<Timestamp> {
-        let staying = self.pods.iter().filter(|pod| !pod.deleting && !pod.disrupted);
-        let suspicions = staying.filter_map(|pod| {
-            let is_looping = !health::find_crash_loops([pod], min_uptime, now).pods.is_empty();
-            if is_looping { Some(now) } else { self.pod_suspected_from(pod, followed, now) }
-        });
-        suspicions.min()
-    }
-
-    fn pod_suspected_from(
-        &self,
-        pod: &PodFacts,
-        followed: &[ContainerName],
-        now: Timestamp,
-    ) -> Option<Timestamp> {
-        for problem in pod.containers.iter().filter_map(ContainerFacts::problem) {
-            match problem {
-                Problem::InvalidImageName | Problem::ImagePull | Problem::ImageCannotRun => {
-                    return Some(now);
-                }
-                Problem::Config | Problem::Runtime => return None,
-                // A container also exits when its node restarts, so one exit proves nothing.
-                Problem::Crash => {}
-            }
-        }
-        if pod.ready || !pods::has_release_started(pod, followed) {
-            return None;
-        }
-
-        // The time in which the cluster kept its containers from starting does not count.
-        let starts = pod.containers.iter().filter_map(|container| {
-            container.started.or_else(|| container.exit.as_ref()?.finished)
-        });
-        let started = starts.max().or(pod.started).unwrap_or(pod.created);
-        let is_starting = pod.lost_readiness_at().is_none() || started > self.since;
-        Some(if is_starting { time::after(started, self.deadline) } else { now })
     }
 }

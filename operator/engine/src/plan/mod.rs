@@ -89,7 +89,8 @@ fn plan_target(
     settings: &Settings,
     now: Timestamp,
 ) -> ControlFlow<Plan, Plan> {
-    let mut target = admit::admit(observed, settings, now)?;
+    let mut target = admit::admit(observed, settings, now)
+        .map_break(|plan| availability::watch_stalled(observed, settings, now, plan))?;
 
     // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);
@@ -123,7 +124,10 @@ fn track_outage(target: &Target<'_>) -> ControlFlow<Plan, (Assessment, Findings)
     }
 
     outage_note::note(&assessment.availability, &mut findings);
-    if let Some(step) = release_condition::record_recovery(target, &assessment.availability) {
+    let releases = &target.history.releases;
+    if let Some(step) =
+        release_condition::record_recovery(releases, &assessment.availability, target.now)
+    {
         let outcome = StageOutcome::Write(step);
         return Break(report::report(target, &Rollout::default(), outcome, findings));
     }

@@ -35,6 +35,9 @@ pub struct Comparison {
     /// When the release's pods were gone, if the old pods were still failing then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release_gone: Option<Timestamp>,
+    /// When the previous version's pods first lost their readiness after the rollback.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous_unready: Option<Timestamp>,
     /// Whether the release's containers had run and failed in an earlier try too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_before: bool,

@@ -1,10 +1,7 @@
 //! Checks that alarms and all-clears alternate, and that the last one is true at rest.
 
 use belay_engine::{
-    history::{has_ended, open_activation},
-    notification::EventKind,
-    observed::Observed,
-    plan::Plan,
+    history::has_ended, notification::EventKind, observed::Observed, plan::Plan,
     workload::WorkloadKind,
 };
 
@@ -59,7 +56,7 @@ impl World {
     pub(crate) fn check_last_alarm(&self) -> Result<(), String> {
         match (self.truth.heard, self.lacks_ready_pods()) {
             (Heard::Alarm, false) => Err("enough pods serve, and no all-clear has come".to_owned()),
-            (Heard::AllClear, true) if self.is_judged() => {
+            (Heard::AllClear, true) if self.needs_alarm() => {
                 Err("too few pods serve, and no alarm has come".to_owned())
             }
             _ => Ok(()),
@@ -74,12 +71,9 @@ impl World {
         should_have_pods && i32::try_from(ready).unwrap() < needed
     }
 
-    /// Whether the running version has its verdict, and no Rollback is to replace it. A paused
-    /// rollout, or an image that no Release names, never gets one.
-    fn is_judged(&self) -> bool {
-        let active = self.target().and_then(|record| self.release(record.status.active.as_ref()?));
-        let run = active.and_then(open_activation);
-        run.is_some_and(|run| run.verdict.is_some())
+    /// While a Rollback is under way, the chat may have heard of the failure instead.
+    fn needs_alarm(&self) -> bool {
+        self.target().is_some()
             && self.rollbacks().iter().all(has_ended)
             && self.annotation("mode") != Some("observe")
     }

@@ -47,7 +47,7 @@ impl Case {
         }
     }
 
-    fn show_pods(&mut self, pods: &Value) {
+    pub(crate) fn show_pods(&mut self, pods: &Value) {
         self.observed.pods = Fact::known(from_value(pods.clone()).unwrap(), at(self.now));
     }
 
@@ -71,7 +71,7 @@ impl Case {
     }
 }
 
-fn baked() -> Case {
+pub(crate) fn baked() -> Case {
     Case::moved(DAY, Some(DAY))
 }
 
@@ -342,7 +342,11 @@ fn a_slow_rollout_with_recreate_raises_no_alarm() {
     case.workload().template_hash = Some("after".to_owned());
     case.hang();
     lose_all_pods(&mut case);
+    let stopping = json!({ "name": "web-0", "isNew": false, "created": at(0), "ready": false, "deleting": true });
+    case.show_pods(&json!([stopping]));
     assert_eq!(news(&mut case, 120), []);
+    case.show_pods(&json!([]));
+    assert_eq!(news(&mut case, 5), []);
 
     case.start_pod(&json!([]));
     assert_eq!(news(&mut case, 300), []);
@@ -371,13 +375,13 @@ fn down() -> Case {
     case
 }
 
-fn outage_news(case: &mut Case, seconds: i64) -> Vec<String> {
+pub(crate) fn outage_news(case: &mut Case, seconds: i64) -> Vec<String> {
     let mut events = brief(&news(case, seconds));
     events.retain(|event| event.starts_with("Unavailable") || event.starts_with("Available"));
     events
 }
 
-fn pod(name: &str, since: i64, ready: bool, container: &Value) -> Value {
+pub(crate) fn pod(name: &str, since: i64, ready: bool, container: &Value) -> Value {
     json!({
         "name": name, "isNew": true, "created": at(0), "started": at(0), "ready": ready,
         "readyChanged": at(since), "containers": [container],

@@ -6,6 +6,7 @@
 
 mod act;
 mod advice;
+mod alarms;
 mod analysis;
 mod anew;
 mod applies;
@@ -15,6 +16,7 @@ mod automation;
 mod availability;
 mod backup;
 mod baseline;
+mod blame;
 mod case;
 #[path = "../common/containers.rs"]
 mod containers;

@@ -189,7 +189,8 @@ fn a_stored_outage_after_a_change_is_rolled_back_after_its_first_hour(
     assert!(stored.starts_with(wording), "{stored}");
     case.add_policy(&on_unavailable());
     case.observed.automation.policies[0].spec.target_name = "till".to_owned();
-    case.start_pod(&json!([crashing("app")]));
+    let followed = case.status().containers[0].clone();
+    case.start_pod(&json!([crashing(&followed)]));
     let running = case.live();
 
     case.settle(HOUR - age - 1);

@@ -398,9 +398,14 @@ named_values! {
     "reason of RollbackBlocked";
     /// Reasons of a policy's `RollbackBlocked`, which says that it should fire but cannot.
     pub enum RollbackBlockedReason {
-        /// True: there is no earlier Release to roll back to, another image would not help, or the
-        /// policy waits after a change of the pod template. The message says which.
+        /// True: there is no earlier Release to roll back to, or Belay may not leave this one. The
+        /// message says which.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [History],
+        /// True: the pod template has changed, and people get the outage's first hour to undo that.
+        WaitsForUndo = "WaitsForUndo" => [Why],
+        /// False: too few pods are available, but nothing shows that a container which Belay
+        /// updates is at fault. The policy rolls back once something does.
+        WaitsForEvidence = "WaitsForEvidence" => [Why],
         /// False: a rollback is possible, or none is needed.
         NotBlocked = "NotBlocked",
     }

@@ -99,6 +99,11 @@ fn policy_row(policy: &AutomatedRollbackPolicy) -> Row {
         let explanation = explain::<RollbackBlockedReason>(&blocked.reason);
         return Row::from_condition(label, Icon::Bad, blocked, explanation);
     }
+    if let Some(waiting) = find(conditions, PolicyCondition::RollbackBlocked.as_str())
+        && waiting.reason == RollbackBlockedReason::WaitsForEvidence.as_str()
+    {
+        return Row::from_condition(label, Icon::Warn, waiting, None);
+    }
 
     let (icon, text) = match find(conditions, PolicyCondition::Automated.as_str()) {
         None => (Icon::Warn, "has not been seen by an operator".to_owned()),

@@ -144,13 +144,8 @@ pub(in crate::plan) fn policy_waits_until(target: &Target<'_>) -> Option<Timesta
     (target.now < until).then_some(until)
 }
 
-/// Whether the template has changed, and has not served for a bake since.
-pub(in crate::plan) fn is_changing(target: &Target<'_>) -> bool {
-    load(target).is_some_and(|template| template.changed_to.is_some())
-}
-
 /// Whether the template is the last healthy one again, and has not served for a bake since.
-pub(in crate::plan) fn is_undone(target: &Target<'_>) -> bool {
+pub(super) fn is_undone(target: &Target<'_>) -> bool {
     load(target).is_some_and(|template| template.changed_to == Some(template.hash))
 }
 

@@ -8,13 +8,21 @@
 //! | `classify` | finds out whether there is an outage |
 //! | `outage_note` | remembers it in the target's status, which raises the alarm |
 //! | `release_condition` | stores it in a healthy Release's `Available`, for policies |
+//! | `evidence` | tells a policy whether a followed container is at fault |
+//! | `stalled` | keeps the alarm on if no stage may run |
 //! | `healthy_template` | knows whether the pod template has changed since it last served |
 //! | `stateful_set` | helps a StatefulSet past a pod that it does not replace |
 
 mod classify;
+mod evidence;
 pub(super) mod healthy_template;
 pub(super) mod outage_note;
 pub(super) mod release_condition;
+mod stalled;
 pub(super) mod stateful_set;
 
-pub(super) use self::classify::{Assessment, assess, image_suspected_from};
+pub(super) use self::{
+    classify::{Assessment, assess},
+    evidence::evidence_from,
+    stalled::watch_stalled,
+};

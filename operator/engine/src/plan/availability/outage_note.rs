@@ -6,12 +6,7 @@
 //! The note comes before a Release's `Available` turns false, and goes after it is true again. A
 //! Release that is unavailable without the note has therefore had its alarm, and lost the note.
 
-use belay_api::{
-    NamedValue as _,
-    conditions::{ConditionStatus::True, find},
-    target::{Note, TargetStatus},
-};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use belay_api::{conditions::ConditionStatus::True, target::Note};
 
 use super::{
     classify::{
@@ -30,11 +25,6 @@ use crate::{
 
 pub(super) fn is_noted(target: &Target<'_>) -> bool {
     target.stored_conditions.note(Note::Outage).is_some()
-}
-
-/// The stored note, for a plan that knows nothing about the pods.
-pub(in crate::plan) fn stored_note(stored: Option<&TargetStatus>) -> Option<&Condition> {
-    find(&stored?.conditions, Note::Outage.as_str())
 }
 
 /// Adds the note to the status for as long as the outage lasts.

@@ -10,19 +10,19 @@ use belay_api::{
     release::ReleaseStatus,
     target::Note,
 };
+use jiff::Timestamp;
 
 use super::{
     classify::{
         Assessment,
         TargetAvailability::{self, Down, Lost, Recovered, Serving, Starting},
-        awaits_new_pods,
     },
     healthy_template::{is_undone, with_change},
     outage_note,
 };
 use crate::{
     history::{DURING_FOREIGN_ROLLOUT, has_lost_availability, is_running_unavailable},
-    judge::RolloutState,
+    judge::{RolloutState, pods},
     plan::{
         PodHealth, Rollout, Step,
         common::objects::{put_condition, update_release},
@@ -58,17 +58,18 @@ pub(in crate::plan) fn record(
 
 /// Makes the Release available again at the end of an outage.
 pub(in crate::plan) fn record_recovery(
-    target: &Target<'_>,
+    releases: &[&Release],
     availability: &TargetAvailability,
+    now: Timestamp,
 ) -> Option<Step> {
     if *availability != Recovered {
         return None;
     }
 
-    let release = target.releases().find(|release| is_running_unavailable(release))?;
+    let release = releases.iter().find(|release| is_running_unavailable(release))?;
     update_release(release, |status| {
         let reason = AvailableReason::MinimumReplicasAvailable;
-        put_condition(&mut status.conditions, reason, True, "", target.now);
+        put_condition(&mut status.conditions, reason, True, "", now);
         remove_foreign_note(status);
     })
 }
@@ -122,6 +123,9 @@ fn are_pods_coming_up(target: &Target<'_>) -> bool {
     let facts = &target.workload.rollout;
     let is_available =
         facts.is_observed() && facts.availability.is_some_and(|reported| reported.available);
-    let is_under_way = facts.is_unfinished() || is_available || awaits_new_pods(target);
+    let awaits_new_pods = target.observed.limitations.pods_pending
+        || (facts.replica_failure.is_none()
+            && target.pods().is_some_and(|pods| pods::new_pods(pods).next().is_none()));
+    let is_under_way = facts.is_unfinished() || is_available || awaits_new_pods;
     is_under_way && target.failing_pod().is_none()
 }

@@ -14,6 +14,7 @@
 //! | `Undecided` | fail while the release's pods still run | `BothFail` |
 //! | `Undecided` | are ready no sooner than the release's | `Decided`: excused |
 //! | any | keep failing without the release's pods | `Decided`: excused |
+//! | any | lose their readiness twice without the release's pods | `Decided`: excused |
 //! | any | lack the same Secret or ConfigMap as the release's | `Decided`: excused |
 //! | `BothFail` | still fail when the release's pods have gone | `PreviousFailsAlone` |
 //! | `BothFail` | serve for a bake's time | `Decided`: excused |
@@ -21,7 +22,6 @@
 
 use belay_api::{
     Release,
-    conditions::CONTAINERS_STARTED,
     reasons::{AtFaultReason, BlockedReason, HealthyReason},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -31,9 +31,9 @@ use crate::{
     advice::failure,
     history::{
         Evidence, end_time, excuse, from_release_name, has_failed, healthy_since, is_healthy,
-        is_system, last_activation, reason, succeeded_time, tag,
+        is_system, last_activation, reason, succeeded_time, tag, was_kept_from_starting,
     },
-    judge::{ContainerFacts, PodFacts, Problem, health, is_environmental, pods},
+    judge::{ContainerFacts, PodFacts, Problem, REPEATED_RESTARTS, health, pods},
     plan::{
         Step,
         common::objects::{update_release, write_block},
@@ -177,9 +177,10 @@ impl SecondLook<'_> {
         let previous_now =
             PodSample::from_pods(pods::new_pods(all_pods), |pod| pod.is_failing(self.rolled_back));
 
-        if let Some(healthy) = healthy_since(self.previous)
-            && findings.is_due_or_wake(time::after(healthy, target.settings.bake), target.now)
-        {
+        if let Some(revised) = self.count_interruption(stored, all_pods) {
+            return Some(revised);
+        }
+        if self.bake_end(stored).is_some_and(|end| findings.is_due_or_wake(end, target.now)) {
             // In `BothFail`, the old pods have recovered beside those of the release, so the
             // release was not the cause.
             return Some(if state == State::BothFail {
@@ -196,6 +197,44 @@ impl SecondLook<'_> {
             return None;
         }
         self.compare_before_bake_ends(stored, all_pods, previous_now, findings)
+    }
+
+    /// Stores that the previous version's pods have lost their readiness. Once may be a missed
+    /// probe. If it happens again, they do not serve throughout either, which excuses the release.
+    fn count_interruption(&self, stored: &Comparison, all_pods: &[PodFacts]) -> Option<Comparison> {
+        if self.previous_pods(all_pods) == PreviousPods::OldBesideRelease {
+            return None;
+        }
+
+        // Pods that one interruption hits report it at different times.
+        let after = match stored.previous_unready {
+            Some(first) => time::after_signed(first, self.unready_tolerance()),
+            None => stored.release_gone.unwrap_or(self.rolled_back),
+        };
+        let unready = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
+            pod.lost_readiness_at() > Some(after)
+        });
+        if !unready.is_as_bad_as(&stored.release) {
+            return None;
+        }
+
+        if stored.previous_unready.is_some() {
+            return Some(conclude(stored, AtFaultReason::PreviousFailedToo, unready));
+        }
+        let previous_unready =
+            pods::new_pods(all_pods).filter_map(PodFacts::lost_readiness_at).max();
+        Some(Comparison { previous_unready, ..stored.clone() })
+    }
+
+    /// When the previous version will have served for a bake's time. An interruption starts that
+    /// over, with enough time to see another one.
+    fn bake_end(&self, stored: &Comparison) -> Option<Timestamp> {
+        let bake = self.target.settings.bake;
+        let end = time::after(healthy_since(self.previous)?, bake);
+        let Some(interrupted) = stored.previous_unready else { return Some(end) };
+
+        let wait = time::signed(bake).max(self.unready_tolerance().saturating_mul(2));
+        Some(end.max(time::after_signed(interrupted, wait)))
     }
 
     /// Whether a pod lacks the Secret or ConfigMap that the release's failure names.
@@ -289,14 +328,9 @@ impl SecondLook<'_> {
 
     /// Whether the previous version's rollout has failed, although its pods could start.
     fn has_previous_failed(&self, previous_now: &PodSample, stored: &Comparison) -> bool {
-        let not_started = reason(self.previous, CONTAINERS_STARTED);
-        // An image or a Secret that only the previous version lacks says nothing about the release,
-        // so it counts as a failure to start even with `fail-fast`.
-        let fail_fast = false;
-        let has_started = reason(self.previous, "Healthy")
-            .is_some_and(|cause| !is_environmental(cause, not_started, fail_fast));
+        // An image or a Secret that only the previous version lacks says nothing about the release.
         has_failed(self.previous)
-            && has_started
+            && !was_kept_from_starting(self.previous)
             && (previous_now.pods == 0 || previous_now.is_as_bad_as(&stored.release))
     }
 
@@ -322,7 +356,7 @@ impl SecondLook<'_> {
         }
 
         let restarts_after_its_bake = |container: &ContainerFacts| {
-            container.restarts >= health::REPEATED_RESTARTS
+            container.restarts >= REPEATED_RESTARTS
                 && healthy_since(self.previous)
                     .is_some_and(|healthy| container.started > Some(healthy))
         };

@@ -15,7 +15,6 @@ use jiff::Timestamp;
 use self::conditions::TargetHealth;
 use super::{
     Plan, Rollout, StageOutcome,
-    availability::outage_note,
     findings::{Findings, Stall},
     target_view::Target,
 };
@@ -92,8 +91,7 @@ pub(super) fn stalled(
     findings.stall(stall, problems);
     let conclusions = findings.conclude();
 
-    let mut conditions = conditions::build(&conclusions, TargetHealth::unknown(), stored, now);
-    conditions.extend(outage_note::stored_note(stored).cloned());
+    let conditions = conditions::build(&conclusions, TargetHealth::unknown(), stored, now);
 
     let identity = status::with_identity(stored, workload, settings);
     let status = TargetStatus { waiting: None, conditions, ..identity };

@@ -27,8 +27,8 @@ use crate::{
     plan::{
         Rollout, Step,
         availability::{
+            evidence_from,
             healthy_template::{noted_change, policy_waits_until, without_undone_change},
-            image_suspected_from,
         },
         common::{analysis::Deployer, objects::update_release},
         findings::{Findings, Stall},
@@ -175,8 +175,8 @@ fn policy_obstacle<'a>(target: &Target<'a>, active: &'a Release) -> Option<Obsta
     let mut policies = target.observed.automation.policies.iter();
     let watches_availability =
         policies.any(|policy| policy.spec.trigger.condition_type == AVAILABLE);
-    let may_help = image_suspected_from(target).is_some_and(|from| from <= target.now);
-    (watches_availability && !may_help).then_some(Obstacle::NotTheImage)
+    let has_evidence = evidence_from(target).is_some_and(|from| from <= target.now);
+    (watches_availability && !has_evidence).then_some(Obstacle::NoEvidence)
 }
 
 /// Whether Belay can carry out the Rollback that a policy would create.

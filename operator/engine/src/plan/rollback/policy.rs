@@ -64,8 +64,8 @@ pub(crate) enum Obstacle {
     AfterRollback,
     WrittenByOther,
     NoDestination,
-    /// The pods are missing for a reason that every image would meet, or are still starting.
-    NotTheImage,
+    /// No followed container is known to fail.
+    NoEvidence,
     /// People get until then to undo a change of the pod template.
     WaitsUntil(Timestamp),
 }
@@ -76,8 +76,8 @@ impl fmt::Display for Obstacle {
             Self::AfterRollback => f.write_str("a Rollback went to it"),
             Self::WrittenByOther => f.write_str("another manager wrote its image"),
             Self::NoDestination => f.write_str("no earlier Release was healthy"),
-            Self::NotTheImage => {
-                f.write_str("no pod is known to fail in a way that another image could end")
+            Self::NoEvidence => {
+                f.write_str("nothing shows that a container which Belay updates is at fault")
             }
             Self::WaitsUntil(until) => write!(
                 f,
@@ -183,7 +183,7 @@ impl<'a> History<'a> {
 
         let after_rollback = self.rollback_to(active).map(|_| Obstacle::AfterRollback);
         if let Some(why) = after_rollback.or_else(|| obstacle(active)) {
-            conditions.blocked = self.no_destination_condition(active, why);
+            conditions.blocked = self.obstacle_condition(active, why);
             if let Obstacle::WaitsUntil(_) = why {
                 let note =
                     Note::PolicyWaits.condition(True, &why.to_string(), None, Time(self.now));
@@ -203,10 +203,19 @@ impl<'a> History<'a> {
         reason.into().condition(status, message, None, Time(self.now))
     }
 
-    /// The condition `RollbackBlocked` of a policy that would fire, but cannot leave `active`.
-    fn no_destination_condition(&self, active: &Release, why: Obstacle) -> Condition {
+    /// The condition `RollbackBlocked` of a policy whose trigger `active` meets, but which does not
+    /// fire.
+    fn obstacle_condition(&self, active: &Release, why: Obstacle) -> Condition {
         let message = format!("{} meets the trigger, but {why}", tag(active));
-        self.policy_condition(RollbackBlockedReason::NoReleaseToGoTo, True, &message)
+        let (reason, status) = match why {
+            // Such a policy works as it should, so nobody needs to hear of a stall.
+            Obstacle::NoEvidence => (RollbackBlockedReason::WaitsForEvidence, False),
+            Obstacle::WaitsUntil(_) => (RollbackBlockedReason::WaitsForUndo, True),
+            Obstacle::AfterRollback | Obstacle::WrittenByOther | Obstacle::NoDestination => {
+                (RollbackBlockedReason::NoReleaseToGoTo, True)
+            }
+        };
+        self.policy_condition(reason, status, &message)
     }
 
     /// The reason and the message of `Automated=False`, if a policy does not act. This also sets

@@ -10,7 +10,7 @@ use super::{Member, Target};
 use crate::{
     history::{
         Evidence, activations, created, excuse, has_failed, is_proven, is_same, is_unavailable,
-        last_activation, previous_release, tag,
+        last_activation, previous_release, tag, was_kept_from_starting,
     },
     plan::{Step, common::objects::write_block},
     selection::Candidate,
@@ -197,9 +197,9 @@ impl<'a> Target<'a> {
         }
 
         // An `excuse` is the finding, from a comparison of both versions' pods, that something else
-        // caused the failure. A release that was kept from starting has none, because its pods were
-        // not compared.
-        let gets_second_try = failures <= 1 && excuse(release).is_none();
+        // caused the failure. A release that was kept from starting has one only with `fail-fast`.
+        let has_run = excuse(release).is_some() && !was_kept_from_starting(release);
+        let gets_second_try = failures <= 1 && !has_run;
         if self.workload.rollout.rolls_with_downtime() && !gets_second_try {
             return None;
         }

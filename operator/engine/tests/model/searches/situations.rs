@@ -154,6 +154,14 @@ struct End(Serves, Blocked, usize);
     End(New, Ended, 1),
     End(Old, Lasts, 1)
 )]
+#[case::flapping_database(
+    flapping_database,
+    RollingUpdate,
+    ANY_SIZE,
+    PROBE,
+    End(New, Ended, 1),
+    End(Old, Lasts, 1)
+)]
 #[case::crashes_briefly(
     crashes_briefly,
     RollingUpdate,
@@ -433,6 +441,16 @@ fn unready_past_the_deadline(play: &mut Play) {
     play.reach_bake();
     play.reveal_fault();
     play.outage(Outage::FailProbe, 1_500);
+}
+
+/// For half an hour, the pods of every version are unready for 20 seconds in every 40.
+fn flapping_database(play: &mut Play) {
+    play.reach_bake();
+    for _ in 0..45 {
+        play.outage(Outage::FailProbe, 20);
+        play.wait(20);
+    }
+    play.reveal_fault();
 }
 
 fn crashes_briefly(play: &mut Play) {

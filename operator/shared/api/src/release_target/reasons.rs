@@ -335,6 +335,9 @@ named_values! {
         /// Too few pods are available, and the workload's status does not say since when. The wait
         /// for the alarm counts from this note's time.
         PodsMissing = "PodsMissing",
+        /// Too few pods are available, and none is starting or stopping. The alarm comes a minute
+        /// after this note's time.
+        PodNotCreated = "PodNotCreated",
         /// Pods fail or are missing. The message quotes what the status of the pods or of the
         /// workload reports.
         PodProblem = "PodProblem" => [Why],

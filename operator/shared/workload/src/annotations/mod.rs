@@ -26,7 +26,10 @@ pub use self::{
     may_differ::MayDiffer,
     migrator::Migrator,
     problem::AnnotationProblem,
-    read::{AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, parse_annotations, target_name},
+    read::{
+        AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, default_deadline, parse_annotations,
+        target_name,
+    },
     repo::{InvalidRepo, RepoSlug},
     settings::{Hold, TargetSettings, stops_updates},
     source::{InvalidSource, Source},

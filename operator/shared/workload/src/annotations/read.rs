@@ -493,15 +493,7 @@ impl<'a> AnnotationReader<'a> {
                 Ok(_) => Err("it must be at least 1s"),
                 Err(_) => Err(EXPECTED_DURATION),
             });
-        if let Some(deadline) = annotated {
-            return deadline;
-        }
-
-        match progress_deadline {
-            // Kubernetes treats `i32::MAX` as "no deadline".
-            None | Some(..=0 | i32::MAX) => DEFAULT_DEADLINE,
-            Some(seconds) => Duration::from_secs(seconds.unsigned_abs().into()),
-        }
+        annotated.unwrap_or(default_deadline(progress_deadline))
     }
 
     fn parse_gates(&mut self, is_fixed_tag: bool) -> GateSettings {
@@ -535,5 +527,14 @@ fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
     match VersionId::pinned(tag, digest) {
         Some(version) => version.to_string(),
         None => text,
+    }
+}
+
+/// The deadline of a workload that sets none, from its `progressDeadlineSeconds`.
+pub fn default_deadline(progress_deadline: Option<i32>) -> Duration {
+    match progress_deadline {
+        // Kubernetes treats `i32::MAX` as "no deadline".
+        None | Some(..=0 | i32::MAX) => DEFAULT_DEADLINE,
+        Some(seconds) => Duration::from_secs(seconds.unsigned_abs().into()),
     }
 }

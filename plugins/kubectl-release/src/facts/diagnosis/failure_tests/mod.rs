@@ -12,7 +12,9 @@ use belay_engine::{judge::ReplicaFailure, notification::EventKind};
 use rstest::rstest;
 
 use self::{
-    pods::{NO_DISK, NO_NAME, NO_NODE, NO_PULL, NO_QUOTA, NO_SECRET, NODE, Way},
+    pods::{
+        NO_DISK, NO_IMAGE, NO_NAME, NO_NODE, NO_PULL, NO_QUOTA, NO_SECRET, NODE, TOO_MANY, Way,
+    },
     world::World,
 };
 use super::Diagnosis;
@@ -20,6 +22,7 @@ use crate::{
     facts::{
         chain::Chain,
         snapshot::{Fact, Snapshot, UnknownReason},
+        state::State,
     },
     print::Icon,
     verbs::dashboard::diagnosis_on_page,
@@ -58,6 +61,10 @@ fn expected(way: Way) -> Expected {
         Way::OutOfMemory => ("OOMKilled", "check the container's memory limit", true),
         Way::MissingSecret => (NO_SECRET, "check the Secret", false),
         Way::FailedPull => (NO_PULL, "check the image and the pull secret", false),
+        Way::RateLimited => (TOO_MANY, "", false),
+        Way::MissingImage => (NO_IMAGE, "check the image and the pull secret", false),
+        Way::SidecarCannotPull => ("envoy:1: not found", "", true),
+        Way::Reboot => ("exit code 255 (Unknown)", "", true),
         Way::Quota => (NO_QUOTA, "raise the quota", false),
         Way::NoNode => (NO_NODE, "add capacity", false),
         Way::NeverReady | Way::UnreadyAfterOldRestart => ("ready", "", true),
@@ -248,6 +255,7 @@ fn the_cause_stays_in_sight(
         Way::OutOfMemory,
         Way::MissingSecret,
         Way::FailedPull,
+        Way::RateLimited,
         Way::Quota,
         Way::NoNode,
         Way::NeverReady,
@@ -302,16 +310,18 @@ fn only_ended_pods_raise_the_alarm_before_the_deadline(
 
 #[rstest]
 #[case::crash(Way::Crash, true)]
-#[case::failed_pull(Way::FailedPull, true)]
+#[case::both_crash(Way::BothCrash, true)]
+#[case::missing_image(Way::MissingImage, true)]
 #[case::never_ready(Way::NeverReady, true)]
 #[case::unready(Way::UnreadyAfterOldRestart, true)]
+#[case::failed_pull(Way::FailedPull, false)]
 #[case::missing_secret(Way::MissingSecret, false)]
 #[case::quota(Way::Quota, false)]
 #[case::no_node(Way::NoNode, false)]
 #[case::evicted(Way::Evicted, false)]
 #[case::node_lost(Way::NodeLost, false)]
 #[case::unknown_reason(Way::UnknownReason, false)]
-fn a_policy_acts_only_if_another_image_may_help(#[case] way: Way, #[case] acts: bool) {
+fn a_policy_acts_only_if_a_followed_container_fails(#[case] way: Way, #[case] acts: bool) {
     let mut world = updated();
     world.add_policy();
     world.break_pod(way);
@@ -320,6 +330,40 @@ fn a_policy_acts_only_if_another_image_may_help(#[case] way: Way, #[case] acts: 
 
     assert_eq!(alarms(&world).len(), 1, "{:#?}", world.chat);
     assert_eq!(world.snapshot().rollbacks.items().len(), usize::from(acts));
+}
+
+#[rstest]
+fn an_outage_that_the_version_has_not_caused_gets_one_alarm_and_blocks_nothing(
+    #[values(
+        Way::SidecarCrashes,
+        Way::SidecarCrashesBesideUnready,
+        Way::SidecarCannotPull,
+        Way::RateLimited,
+        Way::Reboot,
+        Way::NodeLost,
+        Way::MissingSecret,
+        Way::Quota
+    )]
+    way: Way,
+    #[values(Moment::Bake, Moment::AfterVerdict, Moment::HelmsRollout)] moment: Moment,
+) {
+    let mut world = fail(way, moment);
+    world.add_policy();
+    let told_before = world.chat.len();
+
+    world.pass(5 * MINUTE);
+    let alarms = alarms(&world);
+    let [alarm] = alarms.as_slice() else { panic!("{:#?}", world.chat) };
+    assert!(alarm.contains(expected(way).quote), "{alarm}");
+    assert_eq!(Report::new(&world).chain.assessment.state, State::Outage);
+
+    world.mend_pod();
+    world.pass(30 * MINUTE);
+    let mut told: Vec<_> = world.chat[told_before..].iter().map(|event| event.kind).collect();
+    told.retain(|kind| *kind != EventKind::Succeeded);
+    assert_eq!(told, [EventKind::Unavailable, EventKind::Available]);
+    assert!(world.snapshot().rollbacks.items().is_empty());
+    assert_eq!(world.status.unwrap().blocked, []);
 }
 
 #[rstest]
@@ -354,7 +398,10 @@ fn with_fail_fast_only_the_rollback_excuses_a_missing_secret(
 
     world.pass(10 * MINUTE);
 
-    assert_eq!(world.status.unwrap().blocked[0].reason.known(), Some(expected));
+    let block = &world.status.unwrap().blocked[0];
+    assert_eq!(block.reason.known(), Some(expected));
+    // It gets a second try although the strategy is `Recreate`.
+    assert_eq!(block.until.is_some(), rollback.is_some());
 }
 
 #[test]

@@ -6,6 +6,8 @@ use crate::facts::diagnosis::tests::at;
 
 pub(super) const NO_SECRET: &str = r#"secret "login" not found"#;
 pub(super) const NO_PULL: &str = "dial tcp: i/o timeout";
+pub(super) const TOO_MANY: &str = "429 Too Many Requests";
+pub(super) const NO_IMAGE: &str = "ghcr.io/acme/web: not found";
 pub(super) const NO_NODE: &str = "0/3 nodes are available: 3 Insufficient cpu.";
 pub(super) const NO_QUOTA: &str = r#"pods "web-x" is forbidden: exceeded quota: compute"#;
 pub(super) const NO_DISK: &str = "Pod ephemeral local storage usage exceeds the total limit";
@@ -21,6 +23,8 @@ pub(super) enum Way {
     OutOfMemory,
     MissingSecret,
     FailedPull,
+    RateLimited,
+    MissingImage,
     Quota,
     NoNode,
     NeverReady,
@@ -37,6 +41,9 @@ pub(super) enum Way {
     /// Each pod is evicted before it is ready, and replaced.
     Evicted,
     NodeLost,
+    /// The node reboots under a pod with two old restarts, which then starts slowly.
+    Reboot,
+    SidecarCannotPull,
     /// The container waits for a reason that Belay does not know.
     UnknownReason,
 }
@@ -72,6 +79,14 @@ pub(super) fn status(way: Option<Way>, since: i64, now: i64) -> Value {
             main["lastState"] = json!({ "terminated": { "exitCode": 137, "reason": "OOMKilled" } });
             return unready;
         }
+        Some(Way::Reboot) => return rebooting(since, now),
+        Some(Way::RateLimited) => [sidecar, waiting("ErrImagePull", TOO_MANY)],
+        Some(Way::MissingImage) => [sidecar, waiting("ErrImagePull", NO_IMAGE)],
+        Some(Way::SidecarCannotPull) => {
+            let mut sidecar = waiting("ErrImagePull", "envoy:1: not found");
+            sidecar["name"] = "envoy".into();
+            [sidecar, running("main", false, since)]
+        }
         Some(Way::UnknownReason) => [sidecar, waiting("ImageInspectError", NO_NAME)],
         Some(Way::SidecarCrashesBesideUnready) => {
             [crash("envoy", 1, "Error"), running("main", false, since)]
@@ -103,6 +118,27 @@ pub(super) fn status(way: Option<Way>, since: i64, now: i64) -> Value {
         "phase": "Running", "startTime": at(since), "conditions": [ready],
         "containerStatuses": containers,
     })
+}
+
+/// The kubelet finds the containers gone, and starts them again 30 seconds later.
+fn rebooting(since: i64, now: i64) -> Value {
+    let restart = since + 30;
+    let exit = json!({ "terminated": {
+        "exitCode": 255, "reason": "Unknown", "startedAt": at(since - 10), "finishedAt": at(since),
+    } });
+    let containers = ["envoy", "main"].map(|name| {
+        let has_restarted = now >= restart;
+        let mut status =
+            if has_restarted { running(name, false, restart) } else { container(name, &exit) };
+        status["lastState"] = exit.clone();
+        status["restartCount"] = (2 + i32::from(has_restarted)).into();
+        status
+    });
+
+    let mut rebooting = status(Some(Way::NeverReady), since, now);
+    rebooting["startTime"] = json!(at(since - 10));
+    rebooting["containerStatuses"] = json!(containers);
+    rebooting
 }
 
 pub(super) fn evicted() -> Value {

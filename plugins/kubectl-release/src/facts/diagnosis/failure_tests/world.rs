@@ -152,6 +152,14 @@ impl World {
         self.reconcile();
     }
 
+    /// The pod serves again.
+    pub(super) fn mend_pod(&mut self) {
+        self.way = None;
+        self.since = self.now;
+        self.has_rolled_out = true;
+        self.reconcile();
+    }
+
     pub(super) fn upgrade_with_helm(&mut self, memory: &str) {
         self.roll_out(self.template().image.clone(), memory.to_owned());
         self.reconcile();
@@ -272,6 +280,10 @@ impl World {
                 evicted
                     .chain([pod("web-new", last, pods::status(self.way, last, self.now))])
                     .collect()
+            }
+            Some(Way::Reboot) => {
+                let status = pods::status(self.way, self.since, self.now);
+                vec![pod("web-new", self.template().created - 1, status)]
             }
             way => vec![pod("web-new", self.since, pods::status(way, self.since, self.now))],
         };

@@ -1,0 +1,19 @@
+//! Tells a policy whether a followed container is at fault for the active Release's outage.
+
+use belay_api::{conditions::AVAILABLE, target::Note};
+use jiff::Timestamp;
+
+use crate::{history::false_condition, judge::Blame, plan::target_view::Target};
+
+/// From when on the pods of an unavailable Release are evidence against a followed container.
+pub(in crate::plan) fn evidence_from(target: &Target<'_>) -> Option<Timestamp> {
+    let blame = Blame {
+        followed: &target.settings.containers,
+        since: false_condition(target.active?, AVAILABLE)?.last_transition_time.0,
+        crash_loop_since: target.stored_conditions.note(Note::CrashLoop).map(|note| note.since),
+        min_uptime: target.operator.timings.early_failure_after,
+        deadline: target.settings.deadline,
+        now: target.now,
+    };
+    blame.evidence_from(target.pods()?)
+}
