@@ -8,7 +8,7 @@ use std::{
 
 use belay_clock::Clock;
 use belay_engine::{
-    judge::{KindFacts, PodFacts},
+    judge::{KindFacts, PodEnd, PodFacts},
     observed::{Fact, WorkloadFacts},
     slim::{Pod, ReplicaSet},
     workload::REVISION_LABEL,
@@ -30,6 +30,32 @@ pub(super) struct PodCache {
 pub(super) struct PodsAndSets {
     pods: CachedKind<CachedPod>,
     replica_sets: CachedKind<ReplicaSetFacts>,
+    /// By name, the uid and the end of a StatefulSet's pods that a kubelet has ended. Their
+    /// controller deletes them at once, so no list would show them.
+    ends: BTreeMap<String, (String, PodEnd)>,
+}
+
+impl PodsAndSets {
+    /// Keeps the end of a StatefulSet's pod until its successor is Ready or is deleted.
+    fn remember_ends(&mut self) {
+        let pods = self.pods.objects.iter().flatten();
+        for (name, CachedPod { facts, .. }) in pods.filter(|(_, pod)| pod.revision.is_some()) {
+            if let Some(end) = facts.unplanned_end() {
+                self.ends.insert(name.clone(), (facts.uid.clone(), end.clone()));
+            } else if (facts.ready || facts.deleting) && earlier_end(&self.ends, facts).is_some() {
+                self.ends.remove(name);
+            }
+        }
+    }
+}
+
+/// The end of the pod that had this pod's name before.
+fn earlier_end<'e>(
+    ends: &'e BTreeMap<String, (String, PodEnd)>,
+    pod: &PodFacts,
+) -> Option<&'e PodEnd> {
+    let (uid, end) = ends.get(&pod.name)?;
+    (*uid != pod.uid).then_some(end)
 }
 
 /// A cached pod. Whether it is new is computed on each read.
@@ -189,6 +215,7 @@ impl PodCache {
         let contents = PodsAndSets {
             pods: CachedKind::unlisted(now, Pod::PLURAL),
             replica_sets: CachedKind::unlisted(now, ReplicaSet::PLURAL),
+            ends: BTreeMap::new(),
         };
         Self {
             clock,
@@ -298,7 +325,9 @@ impl PodCache {
                 return;
             }
             kind.read_at = now;
-            change(&mut kind.objects)
+            let differs = change(&mut kind.objects);
+            contents.remember_ends();
+            differs
         };
         if differs {
             (self.on_change)();
@@ -360,7 +389,8 @@ impl PodCache {
                 }
             };
             let is_previous = previous.is_some_and(|set| set.uid == pod.owner);
-            facts.push(PodFacts { is_new, is_previous, ..pod.facts.clone() });
+            let earlier_end = earlier_end(&contents.ends, &pod.facts).cloned();
+            facts.push(PodFacts { is_new, is_previous, earlier_end, ..pod.facts.clone() });
         }
         Fact::known(facts, read)
     }

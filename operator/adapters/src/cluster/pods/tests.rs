@@ -135,6 +135,35 @@ fn a_replica_set_with_an_extra_container_is_not_current() {
 }
 
 #[test]
+fn a_stateful_sets_pod_knows_of_the_eviction_before_it_until_it_is_ready() {
+    let set = serde_json::from_value(json!({
+        "kind": "StatefulSet", "metadata": { "name": "web", "uid": "d-1" },
+        "status": { "updateRevision": "r1" },
+    }));
+    let set = WorkloadFacts::from_object(&set.unwrap(), "belay.dev/release");
+    let cache = cache_with(&[], &[]);
+    let earlier_end_after = |uid: &str, status: Value| {
+        let mut pod = pod("web-0", "d-1");
+        pod["metadata"]["uid"] = uid.into();
+        pod["metadata"]["labels"] = json!({ "controller-revision-hash": "r1" });
+        pod["metadata"]["ownerReferences"][0]["kind"] = "StatefulSet".into();
+        pod["status"] = status;
+        let pod = &read::<Pod>(&[pod])[0];
+
+        cache.put(pod);
+        let end = cache.facts(&set).get().unwrap()[0].earlier_end.clone();
+        cache.remove(pod);
+        end.map(|end| end.message)
+    };
+
+    let evicted = json!({ "phase": "Failed", "reason": "Evicted", "message": "no disk" });
+    let ready = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
+    assert_eq!(earlier_end_after("first", evicted), None);
+    assert_eq!(earlier_end_after("second", json!({})).as_deref(), Some("no disk"));
+    assert_eq!(earlier_end_after("second", ready), None);
+}
+
+#[test]
 fn nothing_is_known_until_both_kinds_are_listed() {
     let cache = PodCache::new(Clock::system(), "d-1", || {});
     let why =
