@@ -23,6 +23,8 @@ mod watch_list;
 
 use std::collections::BTreeSet;
 
+use belay_api::target::Note;
+use belay_engine::notes::has_note;
 use serde_json::Value;
 
 use self::args::StatusArgs;
@@ -88,9 +90,10 @@ async fn show_target(
     warn_of_unread_leases(&snapshot.lease, args, session)?;
 
     let is_ready = view.summary.is_ready() && snapshot.outage().is_none();
-    // Unlike a list, a single target that is stalled, failed or rolled back gives a bad exit code
-    // even without `--exit-code`.
-    let is_bad = view.summary.is_bad() || (args.exit_code && !is_ready);
+    // Unlike a list, a single target that is stalled, failed, rolled back or down gives a bad exit
+    // code even without `--exit-code`.
+    let is_down = has_note(&view.status.conditions, Note::Outage);
+    let is_bad = view.summary.is_bad() || is_down || (args.exit_code && !is_ready);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
