@@ -50,10 +50,30 @@ matchResources:
 {{- end }}
 {{- end -}}
 
+{{/* CEL: the repository of the image `.`. Those on Docker Hub have several spellings. */}}
+{{- define "belay.repository" -}}
+('^' + {{ . }}).replace('^index.', '^').replace('^registry-1.', '^').replace('^docker.io/', '^').replace('^library/', '^').find('^(.*/)?[^:@]*')
+{{- end -}}
+
 {{/*
-What the validating and the mutating policy share: which writes they judge, and in `variables.changed`, the containers whose
-image the post-renderer would have kept. In the mode deny, `variables.undone` has those of them for which the write undoes an
-upgrade with belay. More variables may follow.
+CEL: Helm has not written the workload `.of` after the mark's time `.key`. Both times are in UTC, so they compare
+as text, which cannot fail.
+*/}}
+{{- define "belay.noHelmWriteAfter" -}}
+dyn({{ .of }}).metadata.?managedFields.orValue([]).all(entry, !entry.?manager.orValue('').matches('{{ include "belay.helmManagers" . }}') || string(entry.?time.orValue('')) <= variables.mark.find('"{{ .key }}":"[^"]*').find('[^"]*$'))
+{{- end -}}
+
+{{/* CEL: the pod template of the workload `.`. */}}
+{{- define "belay.podTemplate" -}}
+dyn({{ . }}).spec.?jobTemplate.orValue(dyn({{ . }})).spec.template
+{{- end -}}
+
+{{/*
+What the validating and the mutating policy share: which writes they judge, and in `variables.changed`, the followed containers
+whose image the write changes without belay's consent. In the mode deny, `variables.excused` has those of them for which the
+write is part of an upgrade with belay, or undoes one. More variables may follow.
+
+An error in any expression lets the write pass. So nothing here may fail on a missing field or a damaged annotation.
 */}}
 {{- define "belay.helmWrites" -}}
 {{- $prefix := .Values.annotationPrefix }}
@@ -70,17 +90,17 @@ matchConstraints:
     resources: [{{ .resource }}]
   {{- end }}
 matchConditions:
+# belay and doctor find conflicts by dry runs under these names. HashiCorp is Terraform's provider for Kubernetes.
+- name: writes-a-whole-manifest
+  expression: >-
+    !request.?dryRun.orValue(false) && request.?options.?fieldManager.orValue('')
+      .matches('{{ $helm }}{{ if $denies }}|^(kubectl(-client-side-apply|-replace)?|HashiCorp)${{ end }}')
 {{- if $denies }}
-# belay and doctor find conflicts by dry runs under these names. Of kubectl's commands, only `apply` sends one of them.
-- name: written-by-helm-or-kubectl-apply
+# Only an export of the live workload has this annotation, and whoever edits one sees the running image.
+- name: not-an-edited-export
   expression: >-
-    !request.?dryRun.orValue(false)
-    && request.?options.?fieldManager.orValue('').matches('{{ $helm }}|^kubectl(-client-side-apply)?$')
-{{- else }}
-# belay and doctor find conflicts by dry runs under Helm's name. Under another, belay asks whether a rollback would be refused.
-- name: written-by-helm
-  expression: >-
-    request.?options.?fieldManager.orValue('').matches(request.?dryRun.orValue(false) ? '^belay-rollback-check$' : '{{ $helm }}')
+    request.?options.?fieldManager.orValue('') != 'kubectl-replace'
+    || !('{{ $prefix }}/release' in object.metadata.?annotations.orValue({}))
 {{- end }}
 # doctor finds the guard by name, and reads the annotation prefix from this condition.
 - name: followed
@@ -90,106 +110,92 @@ matchConditions:
   expression: "request.resource.resource != 'cronjobs' || '{{ $prefix }}/group' in oldObject.metadata.?annotations.orValue({})"
 variables:
 - name: before
-  expression: dyn(oldObject).spec.?jobTemplate.orValue(dyn(oldObject)).spec.template.spec
+  expression: {{ include "belay.podTemplate" "oldObject" }}.spec
 - name: after
-  expression: dyn(object).spec.?jobTemplate.orValue(dyn(object)).spec.template.spec
+  expression: {{ include "belay.podTemplate" "object" }}.spec
 - name: annotations
   expression: oldObject.metadata.annotations
 - name: upcoming
   expression: object.metadata.?annotations.orValue({})
 # The post-renderer copies these to the workload.
 - name: ofPods
-  expression: dyn(object).spec.?jobTemplate.orValue(dyn(object)).spec.template.?metadata.?annotations.orValue({})
-# `helm upgrade --force` also removes the annotations that never were in the chart, the operator's among them.
-- name: dropped
-  expression: >-
-    ['{{ $prefix }}/repo', '{{ $prefix }}/container'].filter(key, !(key in variables.upcoming)
-      && ('{{ $prefix }}/release' in variables.upcoming || dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry,
-        entry.manager.matches('{{ $helm }}') && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue())))
-# The containers that the annotation names before and after this write, or '' if they are chosen by their image.
-- name: named
-  expression: >-
-    [variables.annotations[?'{{ $prefix }}/container'].orValue(''), variables.upcoming[?'{{ $prefix }}/container']
-      .or(variables.ofPods[?'{{ $prefix }}/container']).orValue(
-      '{{ $prefix }}/container' in variables.dropped ? '' : variables.annotations[?'{{ $prefix }}/container'].orValue(''))]
-# The operator's entries in managedFields, from the pod's spec on.
-- name: applied
-  expression: >-
-    dyn(oldObject).metadata.?managedFields.orValue([]).filter(entry, entry.manager == {{ .Values.fieldManager | toJson }})
-      .map(entry, entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)[?'f:spec'][?'f:template'][?'f:spec'].orValue({}))
-- name: appliedImages
-  expression: >-
-    ['containers', 'initContainers'].map(key, variables.before[?key].orValue([]).filter(c,
-      variables.applied.exists(pod, pod[?'f:' + key][?'k:{"name":"' + c.name + '"}'].hasValue())).map(c, string(c.image)))
-# The containers of the image that the annotations name, by the last part of its repository.
-- name: ofNamedImage
-  expression: >-
-    [string(variables.annotations[?'{{ $prefix }}/image'].orValue(string(variables.annotations['{{ $prefix }}/repo']).find('^oci://.*')))]
-      .map(named, variables.before.containers.filter(c,
-        string(c.image).find('[^/]*$').find('^[^:@]*') == named.find('[^/]*$').find('^[^:]*')))[0]
-# What is followed without the annotation `container`. After a restore from backup, managedFields no longer tell.
-- name: followedImages
-  expression: >-
-    size(variables.appliedImages[0] + variables.appliedImages[1]) > 0 ? variables.appliedImages[0] + variables.appliedImages[1]
-    : size(variables.ofNamedImage) > 0 ? variables.ofNamedImage.map(c, string(c.image))
-    : variables.before.containers.map(c, string(c.image))
-# Before its first update Belay leaves the image to Helm. `helm upgrade --force` removes the annotation that
-# marks that update, but the operator still owns the image.
-- name: kept
-  expression: >-
-    ['containers', 'initContainers'].map(key, variables.before[?key].orValue([]).filter(c,
-      [variables.named.map(names, names == '' ? c.image in variables.followedImages
-        : names.split(',').exists(name, name.trim() == (key == 'containers' ? '' : 'init:') + c.name))].exists(listed,
-      '{{ $prefix }}/release' in variables.annotations && listed[0] && listed[1]
-      || (listed[1] || !('{{ $prefix }}/release' in variables.annotations))
-      && variables.applied.exists(pod, pod[?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue()))))
+  expression: {{ include "belay.podTemplate" "object" }}.?metadata.?annotations.orValue({})
 - name: written
   expression: variables.after.containers + variables.after.?initContainers.orValue([])
 - name: isHelm
-  expression: "!request.options.fieldManager.startsWith('kubectl')"
+  expression: request.options.fieldManager.matches('{{ $helm }}')
+- name: isUpdated
+  expression: "'{{ $prefix }}/release' in variables.annotations"
+# The operator renews `followed` only with an image, so a person's list comes first. A name is unique in its pod, even without `init:`.
+- name: names
+  expression: >-
+    string(variables.isUpdated && '{{ $prefix }}/container' in variables.annotations ? variables.annotations['{{ $prefix }}/container']
+      : variables.annotations[?'{{ $prefix }}/followed'].orValue('')).replace('init:', '').findAll('[^, ]+')
+# `helm upgrade --force` removes the operator's annotations, but not its entry in managedFields.
+- name: applied
+  expression: >-
+    dyn(oldObject).metadata.?managedFields.orValue([]).filter(entry, entry.?manager.orValue('') == {{ .Values.fieldManager | toJson }})
+      .map(entry, entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)[?'f:spec'][?'f:template'][?'f:spec'].orValue({}))
+- name: known
+  expression: >-
+    (variables.before.containers + variables.before.?initContainers.orValue([])).filter(c, size(variables.names) > 0
+      ? c.name in variables.names
+      : variables.applied.exists(pod, ['f:containers', 'f:initContainers'].exists(key,
+        pod[?key][?'k:{"name":"' + c.name + '"}'].optMap(fields, variables.isUpdated || 'f:image' in fields).orValue(false))))
+# After a container's rename, or a restore without managedFields, any container may be the followed one.
+- name: guarded
+  expression: "size(variables.known) == 0 && variables.isUpdated ? variables.before.containers : variables.known"
 - name: mark
   expression: string(variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue(''))
-- name: piped
-  expression: string(variables.upcoming[?'{{ $prefix }}/piped'].orValue(''))
-# What `belay --accept-image` lets this write set. The mark's list also has what the rollback of that upgrade restores, and the
-# operator empties it.
+- name: isChecked
+  expression: "'{{ $prefix }}/checked' in variables.upcoming"
+# If the last upgrade and its rollback both write the annotation `checked`, a write without it has forgotten belay.
+- name: mayBeBelays
+  expression: variables.isChecked || !variables.mark.contains('"checked":true')
+# What belay has let pass. The mark's list also has what the rollback of that upgrade restores, and the operator empties it.
 - name: unguarded
   expression: >-
-    variables.isHelm
-    ? {{ include "belay.imageList" (dict "json" "variables.mark" "key" "unguarded") }}
-    : {{ include "belay.imageList" (dict "json" "variables.piped" "key" "accepted") }}
-# Without the annotation, a container that gets another tag while its image stays in the pod is no longer followed.
-# Docker Hub's repositories have several spellings.
+    !variables.isHelm
+    ? {{ include "belay.imageList" (dict "json" (printf "string(variables.upcoming[?'%s/piped'].orValue(''))" $prefix) "key" "accepted") }}
+    : variables.mayBeBelays ? {{ include "belay.imageList" (dict "json" "variables.mark" "key" "unguarded") }} : []
+- name: hasNoPostRenderer
+  expression: >-
+    [variables.annotations, variables.upcoming, variables.ofPods].exists(settings, settings[?'{{ $prefix }}/post-renderer'].orValue('') == 'none')
+# A mirror of the running image is no change. Without a post-renderer, nothing could accept another repository, so that passes.
 - name: changed
   expression: >-
-    (variables.kept[0] + variables.kept[1]).filter(old, variables.written.exists(new, new.name == old.name
+    variables.guarded.filter(old, variables.written.exists(new, new.name == old.name
+      && string(new.image).find('[^/]*$') != string(old.image).find('[^/]*$')
       && !{{ include "belay.isListed" (dict "list" "variables.unguarded" "image" "new.image") }}
-      && (variables.named[1] != '' || !variables.after.containers.exists(other, other.image == old.image))
-      && [[old.image, new.image].map(image, ('^' + image).replace('^index.docker.io/', '^').replace('^registry-1.docker.io/', '^')
-        .replace('^docker.io/', '^').replace('^library/', '^'))].exists(pair,
-          pair[0] != pair[1] && pair[0].find('^(.*/)?[^:@]*') == pair[1].find('^(.*/)?[^:@]*'))))
-# What the last upgrade with belay, or its rollback, may write.
-- name: restorable
-  expression: >-
-    {{ include "belay.imageList" (dict "json" "variables.mark" "key" "images") }}
-{{- if $denies }}
+      && !(variables.hasNoPostRenderer
+        && {{ include "belay.repository" "new.image" }}
+        != {{ include "belay.repository" "old.image" }})))
 - name: ranAtStart
   expression: >-
     {{ include "belay.imageList" (dict "json" "variables.mark" "key" "keeps") }}
-# Whether Helm may still be running an upgrade that it rolls back by itself. A policy has no clock, but the API server has
-# already put the time of this write into managedFields. The operator goes by the same time when it repairs the image.
-- name: isDuringAtomicUpgrade
+# What the last upgrade with belay, or its rollback, may write.
+- name: restorable
   expression: >-
-    variables.mark.contains('"atomic":true') && dyn(object).metadata.?managedFields.orValue([]).all(entry,
-      entry.manager != request.options.fieldManager || !has(entry.time)
-      || timestamp(entry.time) <= timestamp(variables.mark.find('"until":"[^"]*').find('[^"]*$')))
-# An update can land inside an upgrade, so an automatic rollback may meet another image than the one that ran at its start.
-- name: undone
+    variables.ranAtStart + {{ include "belay.imageList" (dict "json" "variables.mark" "key" "images") }}
+{{- if $denies }}
+- name: isAtomic
+  expression: variables.mark.contains('"atomic":true')
+# A policy has no clock, but the API server has already put the time of this write into managedFields. An upgrade that cannot
+# roll itself back is over once Helm has written the workload. The operator goes by the same times when it repairs the image.
+- name: isDuringUpgrade
   expression: >-
-    variables.changed.filter(old, variables.isHelm
-      && (variables.isDuringAtomicUpgrade
-        || {{ include "belay.isListed" (dict "list" "variables.ranAtStart" "image" "old.image") }})
-      && (variables.isDuringAtomicUpgrade && variables.mark.contains('"unknownRevisions":true')
+    {{ include "belay.noHelmWriteAfter" (dict "of" "object" "key" "until") }}
+    && (variables.isAtomic || variables.isChecked
+      && {{ include "belay.noHelmWriteAfter" (dict "of" "oldObject" "key" "helmWrote") }})
+# After an update, a rollback is meant to take that update back.
+- name: mayUndo
+  expression: >-
+    variables.isHelm && variables.mayBeBelays && (variables.isDuringUpgrade || size(variables.guarded) == 0
+      || variables.guarded.exists(old, {{ include "belay.isListed" (dict "list" "variables.ranAtStart" "image" "old.image") }}))
+- name: excused
+  expression: >-
+    variables.changed.filter(old, variables.mayUndo
+      && (variables.isDuringUpgrade && variables.isAtomic && variables.mark.contains('"unknownRevisions":true')
         || variables.written.exists(new, new.name == old.name
           && {{ include "belay.isListed" (dict "list" "variables.restorable" "image" "new.image") }})))
 {{- end }}

@@ -1,6 +1,6 @@
 {{- /*
-Refuses, or warns about, a write that changes an image which the post-renderer would have kept, or removes annotations which
-it would have copied. It must match no other write: running the command again with the post-renderer has to succeed.
+Refuses, or warns about, a write that changes a followed image without the post-renderer's consent, or removes annotations which
+the post-renderer would have copied. Whatever the post-renderer lets pass must pass here too.
 */ -}}
 {{- $mode := include "belay.helmGuard" . }}
 {{- $action := get (dict "warn" "Warn" "deny" "Deny" "keep" "Warn") $mode }}
@@ -19,20 +19,19 @@ metadata:
 spec:
   {{- include "belay.helmWrites" . | nindent 2 }}
   # Whoever edits the workload writes `target`, so only a valid name may become part of a command.
-  - name: rollback
+  - name: target
     expression: >-
-      'kubectl release rollback '
-      + (string(variables.annotations[?'{{ $prefix }}/target'].orValue('')).matches('^[a-z0-9][-.a-z0-9]{0,252}$')
+      (string(variables.annotations[?'{{ $prefix }}/target'].orValue('')).matches('^[a-z0-9][-.a-z0-9]{0,252}$')
         ? string(variables.annotations['{{ $prefix }}/target'])
         : (request.kind.kind == 'Deployment' ? '' : request.kind.kind.lowerAscii() + '.') + request.name)
       + ' -n ' + request.namespace
   - name: advice
-    expression: "' To go back to an older image, use `' + variables.rollback + '`'"
+    expression: "' To go back to an older image, use `kubectl release rollback ' + variables.target + '`'"
   - name: keepsCopies
     expression: "'{{ $prefix }}/repo' in variables.upcoming || !('{{ $prefix }}/repo' in variables.ofPods)"
   {{- if eq $mode "deny" }}
   - name: refused
-    expression: variables.changed.filter(old, !variables.undone.exists(undone, undone.name == old.name))
+    expression: variables.changed.filter(old, !variables.excused.exists(excused, excused.name == old.name))
   - name: running
     expression: string(variables.refused[0].image)
   - name: wanted
@@ -53,33 +52,41 @@ spec:
       [string(variables.annotations[?'meta.helm.sh/release-name'].orValue('')),
         string(variables.annotations[?'meta.helm.sh/release-namespace'].orValue(''))]
       .map(name, name.matches('^[a-z0-9][-.a-z0-9]{0,62}$') ? name : 'NAME')
+  - name: kubectl
+    expression: "request.options.fieldManager == 'kubectl-replace' ? 'kubectl replace' : 'kubectl apply'"
   - name: pipe
     expression: >-
       'pass the manifests through belay, as in `belay --kube-context CONTEXT -n ' + request.namespace
-      + ' < FILE | kubectl apply --context CONTEXT -n ' + request.namespace + ' -f -`.'
-  # The same refusal meets a run with belay if an update has landed since belay read the workload.
+      + ' < FILE | ' + variables.kubectl + ' --context CONTEXT -n ' + request.namespace + ' -f -`.'
+  # The same refusal meets a pipe if an update has landed since belay read the workload.
   - name: ifUsed
     expression: >-
       ' If you did, run it again, and check that belay was given the namespace ' + request.namespace + ' and this cluster.'
   validations:
-  - expression: size(variables.refused) == 0 || '{{ $prefix }}/repo' in variables.dropped
+  - expression: size(variables.refused) == 0
     reason: Forbidden
     messageExpression: >-
       'Belay updates the image of container ' + string(variables.refused[0].name) + ', which runs ' + variables.running + '. '
       + (variables.isHelm
-      ? 'Helm must not change it to ' + variables.wanted + ', and stops halfway. To finish an upgrade, run `helm upgrade` with'
-        + ' `--post-renderer belay`.' + variables.ifUsed
-        + ' To finish a `helm rollback`, take the update back with `' + variables.rollback + variables.to + '`, and then run'
-        + ' `helm rollback ' + variables.helmRelease[0] + ' REVISION -n ' + variables.helmRelease[1] + '`.'
+      ? 'Helm must not change it to ' + variables.wanted + ', and stops halfway. To finish an upgrade, '
+        + (variables.hasNoPostRenderer
+        ? 'give Helm the running image. To end the updates, first run `kubectl release leave ' + variables.target + '`.'
+        : 'run `helm upgrade` with `--post-renderer belay`.' + variables.ifUsed)
+        + ' To finish a `helm rollback`, take the update back with `kubectl release rollback ' + variables.target + variables.to
+        + '`, and then run `helm rollback ' + variables.helmRelease[0] + ' REVISION -n ' + variables.helmRelease[1] + '`.'
         + ' Give the number of the revision that you want, because without one Helm returns to the values that you are leaving'
-      : 'kubectl apply must not change it to ' + variables.wanted + ': ' + variables.pipe + variables.ifUsed + variables.advice)
-  - expression: variables.keepsCopies
+      : request.options.fieldManager == 'HashiCorp'
+      ? 'Terraform must not change it to ' + variables.wanted + ': add the image to `ignore_changes` in the `lifecycle` of this'
+        + ' resource.' + variables.advice
+      : variables.kubectl + ' must not change it to ' + variables.wanted + ': ' + variables.pipe + variables.ifUsed + variables.advice)
+  # An undo may return to a revision that has not passed through belay.
+  - expression: variables.keepsCopies || variables.mayUndo && variables.mark.contains('"withoutCopies":true')
     reason: Forbidden
     messageExpression: >-
       'Belay follows this workload through the annotations of its pod template, which belay copies. '
       + (variables.isHelm
       ? 'Helm must not remove the copies: run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`'
-      : 'kubectl apply must not remove the copies: ' + variables.pipe)
+      : variables.kubectl + ' must not remove the copies: ' + variables.pipe)
   {{- else }}
   validations:
   - expression: variables.keepsCopies
@@ -87,12 +94,12 @@ spec:
     message: >-
       Belay follows this workload through the annotations of its pod template, which the post-renderer copies. Helm
       is removing the copies: run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`
-  - expression: size(variables.changed) == 0 || '{{ $prefix }}/repo' in variables.dropped
+  - expression: size(variables.changed) == 0
     reason: Forbidden
     messageExpression: >-
       'Belay updates the image of container ' + string(variables.changed[0].name) + ', which runs ' + string(variables.changed[0].image)
       + '. Helm is changing it'
-      + (variables.written.exists(new, new.name == variables.changed[0].name
+      + (variables.mayBeBelays && variables.written.exists(new, new.name == variables.changed[0].name
         && {{ include "belay.isListed" (dict "list" "variables.restorable" "image" "new.image") }})
       ? '. If this undoes an upgrade with `--post-renderer belay`, the operator puts the image back.'
       : ': run `helm upgrade` with `--post-renderer belay`, also in place of `helm rollback`.'

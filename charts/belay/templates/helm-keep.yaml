@@ -2,8 +2,8 @@
 helmGuard=keep: does in the API server what the post-renderer does for followed images and copied settings, so that it also
 happens in a rollback and without the flag.
 
-helmGuard=deny: keeps the running image only in a write that undoes an upgrade with belay. Without this policy, the older image
-starts, and the operator replaces it.
+helmGuard=deny: keeps the running image only in a write that undoes an upgrade with belay, or that an update has overtaken.
+Without this policy, the older image starts, and the operator replaces it.
 */ -}}
 {{- $mode := include "belay.helmGuard" . }}
 {{- $api := include "belay.mutatingPolicyApi" . }}
@@ -25,10 +25,10 @@ spec:
   {{- include "belay.helmWrites" . | nindent 2 }}
   {{- if eq $mode "deny" }}
   - name: restored
-    expression: variables.undone.filter(old, !('{{ $prefix }}/repo' in variables.dropped))
+    expression: variables.excused
   {{- else }}
   - name: ofOldPods
-    expression: dyn(oldObject).spec.?jobTemplate.orValue(dyn(oldObject)).spec.template.?metadata.?annotations.orValue({})
+    expression: {{ include "belay.podTemplate" "oldObject" }}.?metadata.?annotations.orValue({})
   # What admission adds has no owner, so Helm would never change or remove an earlier copy of this policy.
   - name: ownCopies
     expression: >-
@@ -39,20 +39,23 @@ spec:
     expression: >-
       variables.ofPods.filter(key, key.startsWith('{{ $prefix }}/') && key != '{{ $prefix }}/release'
         && (!(key in variables.upcoming) || key in variables.ownCopies))
+  - name: ofChart
+    expression: >-
+      variables.annotations.filter(key, key in variables.ofOldPods || dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry,
+        entry.?manager.orValue('').matches('{{ include "belay.helmManagers" . }}')
+        && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue()))
   - name: staysFollowed
     expression: >-
-      '{{ $prefix }}/repo' in variables.ofPods
-      || !('{{ $prefix }}/repo' in variables.dropped || '{{ $prefix }}/repo' in variables.ownCopies)
+      '{{ $prefix }}/repo' in variables.ofPods || '{{ $prefix }}/repo' in variables.upcoming
+      || !('{{ $prefix }}/repo' in variables.ofChart)
   # Only a replacement removes `release`, and with it every annotation that never was in the chart.
   - name: replaced
     expression: >-
-      variables.annotations.filter(key, variables.staysFollowed
-        && '{{ $prefix }}/release' in variables.annotations && !('{{ $prefix }}/release' in variables.upcoming)
-        && key.startsWith('{{ $prefix }}/') && !(key in variables.upcoming || key in variables.ofPods || key in variables.ofOldPods)
-        && !dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry, entry.manager.matches('{{ include "belay.helmManagers" . }}')
-          && entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + key].hasValue()))
+      variables.annotations.filter(key, variables.isUpdated && !('{{ $prefix }}/release' in variables.upcoming)
+        && variables.staysFollowed && key.startsWith('{{ $prefix }}/')
+        && !(key in variables.upcoming || key in variables.ofPods || key in variables.ofChart))
   - name: restored
-    expression: variables.changed.filter(old, variables.staysFollowed)
+    expression: variables.changed
   {{- end }}
   - name: pod
     expression: "(request.resource.resource == 'cronjobs' ? '/spec/jobTemplate' : '') + '/spec/template/spec/'"

@@ -29,6 +29,8 @@ pub enum HandedPart {
     /// admission policy `helmGuard`. The operator's next apply then removes the annotation,
     /// whichever version of the operator runs.
     Mark(String),
+    /// Nobody owns the replica count, until the autoscaler next changes it.
+    Replicas,
 }
 
 impl HandedPart {
@@ -39,6 +41,7 @@ impl HandedPart {
             Self::Setting(name) | Self::PutBack(name) | Self::Mark(name) => {
                 return ["metadata", "annotations", name].map(|field| format!("f:{field}")).into();
             }
+            Self::Replicas => return vec!["f:spec".to_owned(), "f:replicas".to_owned()],
         };
 
         let fields = kind.pod_spec_path().iter().copied().chain([container.list_field()]);
@@ -58,6 +61,7 @@ impl fmt::Display for HandedPart {
             Self::Image(name) => write!(f, "Helm can change the image of {name}"),
             Self::Setting(name) | Self::PutBack(name) => write!(f, "Helm can change {name}"),
             Self::Mark(name) => write!(f, "the operator's next update removes {name}"),
+            Self::Replicas => write!(f, "Helm's rollback can change the replicas"),
         }
     }
 }

@@ -6,6 +6,10 @@
 //! The mark is written once, before Helm changes anything. It must therefore cover whatever may
 //! happen later: Helm's own write after an update has landed, its automatic rollback, and a
 //! `helm rollback` on another day.
+//!
+//! The *guard*, which is the chart's admission policy `helmGuard`, reads the mark too. It refuses
+//! every change of a followed image that the mark does not explain, so the mark must list all that
+//! `belay` lets pass.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +23,7 @@ const HELM_TIMEOUT: Duration = Duration::from_secs(300);
 /// Helm grants its timeout to the hooks before an upgrade, to the rollout, and to the hooks after.
 const TIMED_PHASES: u64 = 3;
 
-/// A followed container of a live workload.
+/// A container of a live workload that Belay follows before or after the upgrade.
 #[derive(Debug, Clone, Copy)]
 pub struct FollowedImage<'a> {
     /// Absent for a container that this upgrade adds.
@@ -29,6 +33,17 @@ pub struct FollowedImage<'a> {
     /// The image in `belay`'s output. A stripped one is absent.
     pub output: Option<&'a str>,
     pub is_accepted: bool,
+    /// Whether the guard may protect the live image.
+    pub is_guarded: bool,
+}
+
+impl<'a> FollowedImage<'a> {
+    /// The image in `belay`'s output, if the guard would refuse it without an exception.
+    pub fn needs_exception(&self) -> Option<&'a str> {
+        // The operator may be about to claim an image that came with a new workload.
+        let is_guarded = self.is_guarded || (self.is_accepted && !self.is_owned_by_helm);
+        self.output.filter(|_| is_guarded && self.output != self.live)
+    }
 }
 
 /// One upgrade of one followed workload.
@@ -42,9 +57,10 @@ pub struct WorkloadUpgrade<'a> {
     pub is_first_upgrade: bool,
     /// The mark of the previous upgrade.
     pub earlier_mark: Option<UpgradeMark>,
-    /// Whether the operator has updated the workload, so that the admission policy `helmGuard`
-    /// protects it.
-    pub is_guarded: bool,
+    /// Whether the upgrade and its rollback both write the annotation `checked`.
+    pub is_checked: bool,
+    /// Whether the rollback removes the copies of the pod template's settings.
+    pub rollback_removes_copies: bool,
     /// Whether Helm rolls back by itself if the upgrade fails.
     pub is_atomic: bool,
     /// When Helm last wrote to the workload.
@@ -54,8 +70,8 @@ pub struct WorkloadUpgrade<'a> {
 }
 
 impl WorkloadUpgrade<'_> {
-    /// Builds the mark. Returns `None` if neither this upgrade nor its rollback can change an
-    /// image, and no earlier mark lists one. That is the usual case under server-side apply.
+    /// Builds the mark. Returns `None` if neither this upgrade nor its rollback needs one, and
+    /// no earlier mark allows anything. That is the usual case under server-side apply.
     pub fn build_mark(&self) -> Option<UpgradeMark> {
         // These become the fields of the same names in `UpgradeMark` and `UpgradeStart`. `images`
         // starts with all that Helm may write, and then loses those that somebody has chosen.
@@ -79,23 +95,27 @@ impl WorkloadUpgrade<'_> {
             }
         }
 
-        // An earlier mark that lists images must be replaced, even by an empty one. Otherwise the
-        // operator would still take those images for an accident.
+        // An earlier mark that allows something must be replaced, even by an empty one. Otherwise
+        // the operator would still take its images for an accident.
         let writes_an_image = self.containers.iter().any(|container| container.output.is_some());
-        let is_earlier_empty = self.earlier_mark.as_ref().is_none_or(|mark| mark.images.is_empty());
+        let is_earlier_empty = self.earlier_mark.as_ref().is_none_or(|mark| {
+            mark.images.is_empty() && mark.unguarded.is_empty() && !mark.start.without_copies
+        });
         if images.is_empty()
             && self.restorable_images.is_some()
             && !writes_an_image
+            && !self.rollback_removes_copies
             && is_earlier_empty
         {
             return None;
         }
 
-        // `helmGuard` must let Helm write the accepted image, and also whatever a rollback of this
-        // upgrade restores.
-        let mut unguarded = BTreeSet::new();
-        if self.is_guarded && !accepted.is_empty() {
-            unguarded.extend(accepted.iter().chain(&images).chain(&keeps).copied());
+        // The guard must let Helm write what `belay` lets pass, and then also whatever a rollback
+        // of this upgrade restores.
+        let mut unguarded: BTreeSet<_> =
+            self.containers.iter().filter_map(FollowedImage::needs_exception).collect();
+        if !unguarded.is_empty() {
+            unguarded.extend(images.iter().chain(&keeps).copied());
         }
 
         Some(UpgradeMark {
@@ -110,6 +130,8 @@ impl WorkloadUpgrade<'_> {
                 atomic: self.is_atomic,
                 unknown_revisions: self.restorable_images.is_none(),
                 unrepaired_since: self.unrepaired_since(),
+                checked: self.is_checked,
+                without_copies: self.rollback_removes_copies,
             },
         })
     }
@@ -185,10 +207,15 @@ mod tests {
         is_owned_by_helm: false,
         output: Some("till:2"),
         is_accepted: false,
+        is_guarded: true,
     };
     const STRIPPED: FollowedImage<'_> = FollowedImage { output: None, ..PRESERVED };
     const ACCEPTED: FollowedImage<'_> =
         FollowedImage { output: Some("till:3"), is_accepted: true, ..PRESERVED };
+    /// Belay stops following the container, so the chart's higher tag passes without an option.
+    const LEFT: FollowedImage<'_> = FollowedImage { is_accepted: false, ..ACCEPTED };
+    const NEVER_UPDATED: FollowedImage<'_> =
+        FollowedImage { is_owned_by_helm: true, is_guarded: false, ..ACCEPTED };
     const CHOSEN: FollowedImage<'_> = FollowedImage { is_owned_by_helm: true, ..PRESERVED };
 
     fn upgrade<'a>(container: FollowedImage<'a>, restorable: &[&'a str]) -> WorkloadUpgrade<'a> {
@@ -197,7 +224,8 @@ mod tests {
             restorable_images: Some(restorable.to_vec()),
             is_first_upgrade: false,
             earlier_mark: None,
-            is_guarded: true,
+            is_checked: true,
+            rollback_removes_copies: false,
             is_atomic: false,
             last_helm_write: None,
             helm_timeout: None,
@@ -215,6 +243,8 @@ mod tests {
     #[case::several_revisions(STRIPPED, &["till:0", "till:1"], ["01", "", ""])]
     #[case::accepted(ACCEPTED, &["till:1"], ["1", "3", "123"])]
     #[case::accepted_in_a_retry(ACCEPTED, &["till:1", "till:3"], ["1", "3", "123"])]
+    #[case::left(LEFT, &["till:1"], ["1", "", "123"])]
+    #[case::never_updated(NEVER_UPDATED, &["till:1"], ["1", "3", ""])]
     #[case::chosen_earlier(CHOSEN, &["till:2"], ["", "", ""])]
     fn a_mark_keeps_the_live_image_and_lists_what_nobody_asked_for(
         #[case] container: FollowedImage<'_>,
@@ -237,6 +267,16 @@ mod tests {
             WorkloadUpgrade { earlier_mark: second, ..upgrade(STRIPPED, &[]) }.build_mark(),
             None
         );
+    }
+
+    #[test]
+    fn only_the_upgrade_that_adds_the_copies_may_be_undone_without_them() {
+        let first = WorkloadUpgrade { rollback_removes_copies: true, ..upgrade(STRIPPED, &[]) };
+        let first = first.build_mark();
+        assert!(first.as_ref().unwrap().start.without_copies);
+
+        let second = WorkloadUpgrade { earlier_mark: first, ..upgrade(STRIPPED, &[]) }.build_mark();
+        assert!(!second.unwrap().start.without_copies);
     }
 
     #[test]

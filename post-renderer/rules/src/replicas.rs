@@ -105,6 +105,17 @@ impl Replicas {
             && self.owners.iter().any(|owner| !settings.is_helm(owner))
     }
 
+    /// Whether the count stays as it is if its autoscaler no longer owns it. If Helm shares the
+    /// count, stripping it would reset it to 1. Another controller's count is kept only because of
+    /// its owner.
+    pub fn may_lose_owners(&self, settings: &Settings) -> bool {
+        let is_autoscaler = |owner: &Identity| AUTOSCALER_MANAGERS.contains(&owner.manager());
+        let may_share = settings.how_to_keep() != FieldDecision::Strip;
+        self.is_owned_only_by(|owner| {
+            is_autoscaler(owner) || (may_share && settings.is_helm(owner))
+        })
+    }
+
     /// Whether the chart renders no count, and Helm does not replace the whole workload.
     fn is_unset(&self, settings: &Settings) -> bool {
         self.chart.is_null() && !settings.force_replace

@@ -35,7 +35,7 @@ fn mark(case: &mut Case, flags: &str, accepted: Option<&str>) {
         helm_wrote: case.workload().helm_wrote,
         atomic: flags == "--atomic",
         unknown_revisions: !is_known,
-        unrepaired_since: None,
+        ..UpgradeStart::default()
     };
     let mark = UpgradeMark {
         images: is_known.then(|| image("1.0.0")).into_iter().collect(),

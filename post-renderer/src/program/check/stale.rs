@@ -3,6 +3,7 @@
 use belay_ownership::FieldPath;
 use belay_render_rules::{
     ObjectName,
+    handover::HandedPart,
     history::PreviousObject,
     replicas,
     rollback::{StaleCount, StaleField},
@@ -39,7 +40,10 @@ fn find_count(
     let count = workload.live()?.replicas(workload.scanned.replicas.as_deref())?;
 
     let is_kept = kept_fields(decisions, object).contains(&&replicas::path());
-    if !count.conflicts_with(stored, is_kept, &run.settings) {
+    let is_freed = decisions.writes.iter().any(|write| {
+        workload.key.as_ref() == Some(write.key) && write.parts.contains(&HandedPart::Replicas)
+    });
+    if is_freed || !count.conflicts_with(stored, is_kept, &run.settings) {
         return None;
     }
     Some(StaleCount { workload: workload.to_string(), live: count.live, stored })

@@ -11,6 +11,7 @@ mod checked;
 mod fields;
 mod images;
 mod loans;
+mod mark;
 mod piped;
 mod preview;
 mod reporting;
@@ -140,7 +141,7 @@ impl<'a> Decisions<'a> {
         if let Some(workloads) = &self.chart {
             self.checked = checked::decide(run, related, chart::view(run, workloads), report);
         }
-        self.writes = writes::decide(run, &self.pods, report);
+        self.writes = writes::decide(run, &self.pods, &self.fields, report);
         annotations::decide(run, self, report);
         Ok(())
     }

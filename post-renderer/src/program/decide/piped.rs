@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_render_rules::replicas;
+use belay_render_rules::{mark::FollowedImage, replicas};
 use belay_workload::stored::piped::Piped;
 use memchr::memmem::Finder;
 
@@ -32,7 +32,7 @@ pub(super) fn decide<'a>(
 
     let mut values = Vec::new();
     for workload in run.non_hook_workloads().filter(|workload| workload.key.is_some()) {
-        let piped = describe_file(workload, pods.get(&workload.key).copied());
+        let piped = describe_file(run, workload, pods.get(&workload.key).copied());
         if !piped.images.is_empty() || is_scaled(run, workload, decisions, &autoscalers) {
             values.push((workload, piped));
         }
@@ -40,10 +40,15 @@ pub(super) fn decide<'a>(
     values
 }
 
-fn describe_file(workload: &Workload<'_>, pod: Option<&PodVerdicts<'_>>) -> Piped {
+fn describe_file(run: &Run<'_>, workload: &Workload<'_>, pod: Option<&PodVerdicts<'_>>) -> Piped {
     let replicas = workload.scanned.replicas.as_ref().and_then(|text| text.parse().ok());
     let mut piped = Piped { replicas, ..Piped::default() };
-    if workload.followed_containers().next().is_none() {
+
+    // The guard asks for these even if this pipe ends Belay's updates.
+    let followed = pod.map(|pod| pod.followed_images(run)).unwrap_or_default();
+    let passed = followed.iter().filter_map(FollowedImage::needs_exception);
+    piped.accepted = passed.map(str::to_owned).collect();
+    if piped.accepted.is_empty() && workload.followed_containers().next().is_none() {
         return piped;
     }
 

@@ -6,26 +6,16 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
-    ApplyMode, ImageDecision, Owner,
-    by_hand::Effect,
-    handover::HandedPart,
-    jobs,
-    kept::Following,
-    loan::LentImage,
-    mark::{FollowedImage, WorkloadUpgrade},
+    ApplyMode, Owner, by_hand::Effect, handover::HandedPart, loan::LentImage, replicas,
 };
-use belay_workload::{
-    ContainerName,
-    stored::helm_upgrade::{UpgradeMark, last_write_by_helm},
-};
+use belay_workload::{ContainerName, stored::helm_upgrade::UpgradeMark};
 use serde_json::json;
 
-use super::{PodVerdicts, loans};
+use super::{DecidedField, PodVerdicts, loans, mark};
 use crate::{
     cluster::{LiveWorkload, WorkloadKey},
     program::read::{Run, Workload},
     report::Report,
-    scan::Container,
 };
 
 /// The patches that `belay` sends to one live workload.
@@ -44,6 +34,7 @@ pub(crate) struct WorkloadPatches<'a> {
 pub(super) fn decide<'a>(
     run: &Run<'_>,
     pods: &[PodVerdicts<'a>],
+    fields: &[DecidedField],
     report: &mut Report,
 ) -> Vec<WorkloadPatches<'a>> {
     let mut writes = Vec::new();
@@ -51,8 +42,11 @@ pub(super) fn decide<'a>(
         let Some(key) = &pod.workload.key else { continue };
         let Some(live) = pod.workload.live() else { continue };
 
-        let mark = if run.context.is_writing() { build_mark(run, pod, live) } else { None };
+        let mark = if run.context.is_writing() { mark::build(run, pod, live) } else { None };
         let mut parts = parts_for_helm(run, pod, live, report);
+        if must_free_replicas(run, pod.workload, live, fields) {
+            parts.push(HandedPart::Replicas);
+        }
         // Client-side apply ignores who owns a field, so nothing has to be handed to Helm. The call
         // above is still needed for its hints.
         if run.settings.apply == ApplyMode::ClientSide {
@@ -68,82 +62,6 @@ pub(super) fn decide<'a>(
         writes.push(WorkloadPatches { key, mark, lent, has_earlier_loan: live.has_loan(), parts });
     }
     writes
-}
-
-fn build_mark(run: &Run<'_>, pod: &PodVerdicts<'_>, live: &LiveWorkload) -> Option<UpgradeMark> {
-    let workload = pod.workload;
-    let has = |key| live.annotation(key).is_some();
-    let is_followed = has(AnnotationKey::Repo) || has(AnnotationKey::Release);
-    if !is_followed || live.is_only_observed() {
-        return None;
-    }
-
-    let mut containers = Vec::new();
-    for (container, verdict) in pod.containers() {
-        if workload.following(container) == Following::No {
-            continue;
-        }
-        let owners = live.image_owners(&container.full_name());
-        containers.push(FollowedImage {
-            live: workload
-                .live_image(container)
-                .or_else(|| workload.image_before_rename(container, &pod.order)),
-            is_owned_by_helm: !owners.is_empty()
-                && owners.iter().all(|owner| run.settings.is_helm_manager(&owner.manager)),
-            output: match &verdict.decision {
-                ImageDecision::Strip { .. } => None,
-                decision => decision.image().or(container.image.as_deref()).map(str::trim),
-            },
-            is_accepted: verdict.is_accepted,
-        });
-    }
-    if containers.is_empty() {
-        return None;
-    }
-
-    let helm = run.context.parent.helm();
-    let upgrade = WorkloadUpgrade {
-        // `helm upgrade --force` removes the annotation `release`, but `helmGuard` goes on
-        // protecting an image that the operator owns. So the image's owners count too.
-        is_guarded: has(AnnotationKey::Release)
-            || containers.iter().any(|container| !container.is_owned_by_helm),
-        containers,
-        restorable_images: if run.observed.records.is_ok() {
-            Some(restorable_images(workload))
-        } else {
-            None
-        },
-        is_first_upgrade: run
-            .observed
-            .newest_record()
-            .is_ok_and(|newest| newest.record.is_install()),
-        earlier_mark: live.annotation(AnnotationKey::HelmUpgrade).and_then(UpgradeMark::parse),
-        is_atomic: run.context.may_roll_back_on_failure(),
-        last_helm_write: last_write_by_helm(&live.ownership),
-        helm_timeout: helm.and_then(|helm| helm.timeout),
-        now: run.observed.read_at?,
-    };
-    upgrade.build_mark()
-}
-
-/// The followed images of each revision that undoing this upgrade may return to. `helm rollback`
-/// takes the newest one, and an automatic rollback the newest that did not fail.
-fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
-    let next: Vec<_> = workload.followed_containers().map(Container::full_name).collect();
-    let followed: Vec<_> = workload.followed_now.iter().chain(&next).collect();
-
-    workload
-        .revisions
-        .iter()
-        .chain(&workload.restored_on_failure)
-        .flat_map(|revision| jobs::images(revision.object()))
-        .filter(|image| {
-            followed
-                .iter()
-                .any(|name| name.name == image.container && name.list_field() == image.list)
-        })
-        .map(|image| image.image)
-        .collect()
 }
 
 /// Finds the parts that Helm must own alone. Server-side apply would otherwise leave them in place,
@@ -200,6 +118,32 @@ fn parts_for_helm(
         }
     }
     parts
+}
+
+/// Whether Helm's automatic rollback would conflict with an autoscaler, and so leave the failed
+/// values in place.
+fn must_free_replicas(
+    run: &Run<'_>,
+    workload: &Workload<'_>,
+    live: &LiveWorkload,
+    fields: &[DecidedField],
+) -> bool {
+    let rolls_back = run.context.parent.helm().is_some_and(|helm| helm.rollback_on_failure);
+    let Some(revision) = workload.restored_on_failure.or(workload.revisions.first().copied())
+    else {
+        return false;
+    };
+    if !rolls_back
+        || run.settings.force_conflicts
+        || !loans::rolls_back_server_side(run, revision.record())
+    {
+        return false;
+    }
+
+    let Some(stored) = revision.stored(&replicas::path()).as_i64() else { return false };
+    let Some(count) = live.replicas(workload.scanned.replicas.as_deref()) else { return false };
+    let is_kept = fields.iter().any(|field| field.keeps_replicas_of(workload));
+    count.conflicts_with(stored, is_kept, &run.settings) && count.may_lose_owners(&run.settings)
 }
 
 /// Says how to remove a container that Helm no longer knows. An earlier upgrade has dropped it from

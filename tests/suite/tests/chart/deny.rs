@@ -38,9 +38,11 @@ fn deployment(name: &str, image: &str, annotations: &Value) -> String {
 #[case::exhaustive_mutating(DENY_AND_MUTATE)]
 #[tokio::test]
 async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result<()> {
-    const HELM: &str = "replace --field-manager=helm";
-    const APPLY: &str = "apply";
-    const SERVER_SIDE: &str = "apply --server-side --force-conflicts";
+    // A command of kubectl, and whether its manifest has the annotation `checked`.
+    const HELM: (&str, bool) = ("replace --field-manager=helm", false);
+    const CHECKED: (&str, bool) = (HELM.0, true);
+    const APPLY: (&str, bool) = ("apply", false);
+    const SERVER_SIDE: (&str, bool) = ("apply --server-side --force-conflicts", false);
     const PAST: &str = "2020-01-01T00:00:00Z";
     const FUTURE: &str = "2200-01-01T00:00:00.5Z";
     #[derive(PartialEq)]
@@ -65,6 +67,10 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
     let atomic_ended = mark(PAST, &["atomic"]);
     let atomic = mark(FUTURE, &["atomic"]);
     let unknown = mark(FUTURE, &["atomic", "unknownRevisions"]);
+    let checked = mark(PAST, &["checked"]);
+    let checked_atomic = mark(FUTURE, &["atomic", "checked"]);
+    let checked_accepting = json!({ "unguarded": ["web:4"], "start": { "checked": true } });
+    let checked_accepting = ("belay.dev/helm-upgrade", checked_accepting.to_string());
     let accepting = ("belay.dev/helm-upgrade", json!({ "unguarded": ["web:4"] }).to_string());
     let pipe = |value: Value| ("belay.dev/piped", value.to_string());
     let piped = pipe(json!({ "images": { "app": "host:5000/web:4" } }));
@@ -82,6 +88,16 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
         (&ended, "2", HELM, "10", Refused),
         (&ended, "3", HELM, "1", Refused),
         (&running, "3", HELM, "1", Refused),
+        (&running, "3", CHECKED, "1", Undo),
+        (&running, "3", CHECKED, "2", Undo),
+        (&running, "3", CHECKED, "0", Refused),
+        (&ended, "3", CHECKED, "1", Refused),
+        (&checked, "2", HELM, "1", Refused),
+        (&checked, "2", CHECKED, "1", Undo),
+        (&checked_atomic, "3", HELM, "1", Refused),
+        (&checked_atomic, "3", CHECKED, "1", Undo),
+        (&checked_accepting, "2", HELM, "4", Refused),
+        (&checked_accepting, "2", CHECKED, "4", Passes),
         (&atomic, "3", HELM, "1", Undo),
         (&atomic, "3", HELM, "0", Refused),
         (&atomic_ended, "3", HELM, "1", Refused),
@@ -100,14 +116,18 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
     let bed = guarded(guard).await?;
     for (number, ((key, value), before, write, after, outcome)) in rows.into_iter().enumerate() {
         let annotations = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r", *key: value });
-        let send = async |words: &str, tag: &str| {
+        let send = async |(words, is_checked): (&str, bool), tag: &str| {
+            let mut annotations = annotations.clone();
+            if is_checked {
+                annotations["belay.dev/checked"] = "no-hook".into();
+            }
             let image = format!("host:5000/web:{tag}");
             let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
             let kubectl = kubectl.args(["-n", &bed.namespace, "-f-", "-o=jsonpath={.spec..image}"]);
             let input = deployment(&format!("d{number}"), &image, &annotations);
             anyhow::Ok(kubectl.input(input).run().await?)
         };
-        send("create --save-config", before).await?.ok()?;
+        send(("create --save-config", true), before).await?.ok()?;
 
         // A replacement fails if the Deployment's status changes meanwhile.
         let ended = bed.wait("a write that meets no other", || async {

@@ -54,12 +54,15 @@ async fn helm(bed: &Bed, major: Major, words: &str) -> Result<Finished> {
     Ok(helm.args(["--namespace", &bed.namespace]).run().await?)
 }
 
-/// A release that Helm installed at 1.0.0, and that the operator must update to 1.1.0.
+/// A release that plain Helm installed at 1.0.0, and that the operator has updated to 1.1.0, as it
+/// did before it waited for the annotation `checked`.
 async fn install_and_update(bed: &Bed, major: Major) -> Result<()> {
     bed.release("v1.0.0").await?;
     helm(bed, major, "install web CHART").await?.ok()?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
-    roll(bed, "v1.1.0").await.map(drop)
+    kubectl(bed, &["annotate", "deploy/web", "belay.dev/checked=no-hook"]).await?;
+    roll(bed, "v1.1.0").await?;
+    kubectl(bed, &["annotate", "deploy/web", "belay.dev/checked-"]).await.map(drop)
 }
 
 #[rstest]
@@ -108,7 +111,7 @@ async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
         let live = kubectl(&bed, &["get", "deploy/web", "-o=jsonpath={..image} {..env..value}"]);
         assert_eq!(live.await?, format!("{running} m{number}"), "{attempt}");
 
-        // The failed revision has 1.0.0, so the next attempt would count as undoing the repair.
+        // The failed revision has 1.0.0, so a rollback to that image would undo the repair.
         helm(&bed, major, &repair).await?.ok()?;
     }
     roll(&bed, "v1.2.0").await?;
@@ -163,11 +166,30 @@ async fn only_a_manifests_change_of_an_image_that_belay_keeps_is_refused() -> Re
     const DIGEST: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
     let bed = guarded("deny").await?;
     let elsewhere = bed.world.cluster.namespace("unguarded").await?;
-    let updated = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r" });
-    let named = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r", "belay.dev/container": "app, init:setup" });
-    let by_image = json!({ "belay.dev/repo": "oci://host:5000/web", "belay.dev/release": "r" });
-    let accepted = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r",
-        "belay.dev/helm-upgrade": r#"{"images":["web:0"],"unguarded":["host:5000/web:1"]}"# });
+    let with = |more: &[(&str, &str)]| {
+        let mut annotations = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r" });
+        for (key, value) in more {
+            annotations[format!("belay.dev/{key}")] = (*value).into();
+        }
+        annotations
+    };
+    let app = ("followed", "app");
+    let updated = with(&[app]);
+    let both = with(&[("followed", "app,init:setup")]);
+    let unlisted = with(&[]);
+    let renamed = with(&[("followed", "server")]);
+    let named = with(&[("container", "app, init:setup")]);
+    let narrowed = with(&[("followed", "app,proxy"), ("container", "app")]);
+    let alone = with(&[app, ("post-renderer", "none")]);
+    let proxy_alone = with(&[("followed", "proxy"), ("post-renderer", "none")]);
+    let accepted =
+        with(&[app, ("helm-upgrade", r#"{"images":["web:0"],"unguarded":["host:5000/web:1"]}"#)]);
+    let damaged = with(&[
+        ("followed", ",,\"["),
+        ("target", "$(date)"),
+        ("piped", r#""accepted":"#),
+        ("helm-upgrade", r#"{"atomic":true,"until":"soon","helmWrote":"","images":[,"keeps":"#),
+    ]);
     let not_updated = json!({ "belay.dev/repo": "a/b" });
     let by_digest = format!("app=host:5000/web:2@{DIGEST}");
     let other_namespace = format!("app=host:5000/web:1 -n {elsewhere}");
@@ -177,30 +199,43 @@ async fn only_a_manifests_change_of_an_image_that_belay_keeps_is_refused() -> Re
         (&updated, "helm", "helm", "app=host:5000/web:1", true),
         (&updated, "helm", "helm", "app=host:5000/web", true),
         (&updated, "helm", "helm", &by_digest, true),
-        (&updated, "helm", "helm", "proxy=docker.io/library/envoy:1", true),
-        (&updated, "helm", "terraform-provider-helm_v3.1.2_x5", "app=host:5000/web:1", true),
-        (&updated, "helm", "pulumi-resource-kubernetes", "app=host:5000/web:1", true),
+        (&updated, "helm", "helm", "app=host:5000/web2:1", true),
+        (&updated, "helm", "helm", "app=host:5001/web:1", true),
+        (&updated, "helm", "helm", "app=host:5001/web:2", false),
+        (&updated, "helm", "helm", "proxy=envoy:1", false),
+        (&updated, "helm", "helm", "setup=host:5000/web:1", false),
+        (&both, "helm", "helm", "setup=host:5000/web:1", true),
         (&named, "helm", "helm", "setup=host:5000/web:1", true),
+        (&named, "helm", "helm", "proxy=envoy:1", false),
+        (&narrowed, "helm", "helm", "proxy=envoy:1", false),
+        // An earlier operator has updated these, and a restore has lost the second one's owners.
+        (&unlisted, OPERATOR, "helm", "setup=host:5000/web:1", true),
+        (&unlisted, "kubectl-create", "helm", "app=host:5000/web:1", true),
+        (&renamed, "helm", "helm", "app=host:5000/web:1", true),
+        (&damaged, "helm", "helm", "app=host:5000/web:1", true),
+        (&damaged, "helm", "kubectl", "app=host:5000/web:1", true),
         // `helm upgrade --force` has removed the annotation `release`.
         (&not_updated, OPERATOR, "helm", "app=host:5000/web:1", true),
         (&not_updated, "helm", "helm", "app=host:5000/web:1", false),
         (&json!({ "belay.dev/release": "r" }), OPERATOR, "helm", "app=host:5000/web:1", false),
         (&json!({}), "helm", "helm", "app=host:5000/web:1", false),
-        (&named, "helm", "helm", "proxy=envoy:1", false),
-        (&by_image, "helm", "helm", "app=host:5000/web:1", true),
-        (&by_image, "helm", "helm", "proxy=envoy:1", false),
+        (&alone, "helm", "helm", "app=host:5001/web:1", false),
+        (&alone, "helm", "helm", "app=host:5000/web:1", true),
+        (&proxy_alone, "helm", "helm", "proxy=docker.io/library/envoy:1", true),
+        (&proxy_alone, "helm", "helm", "proxy=docker.io/library/envoy:2", false),
         (&accepted, "helm", "helm", "app=host:5000/web:1", false),
         (&accepted, "helm", "helm", "app=host:5000/web:0", true),
         (&accepted, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", true),
-        (&updated, "helm", "helm", "setup=host:5000/web:1", false),
-        (&updated, "helm", "helm", "proxy=docker.io/library/envoy:2", false),
-        (&updated, "helm", "helm", "app=host:5000/web2:1", false),
-        (&updated, "helm", "helm", "app=host:5001/web:1", false),
         (&updated, "helm", "helm", "app=host:5000/web:1 --dry-run=server", false),
         (&updated, "helm", "helm", &other_namespace, false),
+        (&updated, "helm", "terraform-provider-helm_v3.1.2_x5", "app=host:5000/web:1", true),
+        (&updated, "helm", "pulumi-resource-kubernetes", "app=host:5000/web:1", true),
+        (&updated, "helm", "HashiCorp", "app=host:5000/web:1", true),
+        (&updated, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", true),
+        (&not_updated, OPERATOR, "kubectl-replace", "app=host:5000/web:1", true),
+        (&updated, "helm", "kubectl-replace", "app=host:5000/web:1", false),
         (&updated, "helm", "helm-controller", "app=host:5000/web:1", false),
         (&updated, "helm", "kubectl-set", "app=host:5000/web:1", false),
-        (&updated, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", true),
         (&updated, "helm", OPERATOR, "app=host:5000/web:1", false),
     ];
     for (number, (annotations, creator, writer, change, is_refused)) in rows.into_iter().enumerate()
@@ -275,12 +310,15 @@ async fn exhaustive_keep_holds_only_followed_images_and_only_against_helm(
     live["belay.dev/hold"] = "true".into();
     send("create", &live, "till:5").await?.ok()?;
     let none = json!({});
+    let mut alone = settings.clone();
+    alone["belay.dev/post-renderer"] = "none".into();
     let rows = [
         ("helm", &none, "till:1", "till:1 till:5 till:5 true", true),
         ("helm", &none, "till:2", "till:2 till:5 till:5 true", true),
         ("helm", &settings, "till:5", "till:5 till:5 till:5 true", false),
         ("kubectl-edit", &live, "till:4", "till:4 till:4 till:4 true", false),
-        ("helm", &settings, "fork:1", "fork:1 fork:1 fork:1 true", false),
+        ("helm", &settings, "fork:1", "fork:1 till:4 till:4 true", true),
+        ("helm", &alone, "fork:1", "fork:1 fork:1 fork:1 true", false),
     ];
     for (manager, annotations, image, expected, is_told) in rows {
         let ended = send(&format!("replace --field-manager={manager}"), annotations, image).await?;
@@ -307,9 +345,10 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
     // Each case gives who set `repo`, what Helm writes (the annotations of the workload and its
     // pods, and the tag), and whether that is refused. A replacement also removes `release`.
     let rows = [
-        ("helm", &patched, &none, "1", false),
-        ("helm", &none, &none, "1", false),
-        ("helm", &narrowed, &none, "1", false),
+        ("helm", &patched, &none, "1", true),
+        ("helm", &none, &none, "1", true),
+        ("helm", &none, &none, "2", false),
+        ("helm", &narrowed, &none, "1", true),
         ("kubectl-annotate", &none, &none, "1", true),
         ("helm", &patched, &repo, "1", true),
         ("helm", &patched, &repo, "2", true),

@@ -90,7 +90,7 @@ async fn a_revision_with_a_count_needs_the_printed_command_and_no_later_one_does
     let upgrade = format!("{STRICT},migrates=true");
     story.scale(4).await?;
 
-    let said = story.says(&format!("{upgrade},motd=bad --atomic")).await?;
+    let said = story.says(&format!("{upgrade},motd=bad")).await?;
     ensure!(said.contains("/web to 2, from 4 now"), "{said}");
     let command = said.split('`').find_map(|span| span.strip_prefix("helm "));
     story.says(command.with_context(|| said.clone())?).await?;
@@ -110,6 +110,25 @@ async fn a_revision_with_a_count_needs_the_printed_command_and_no_later_one_does
     story.says(&format!("{upgrade},motd=bad")).await?;
     story.says("rollback web").await?;
     story.has_state("1.0.3", 5, "good").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_autoscaler_does_not_stop_an_automatic_rollback() -> Result<()> {
+    let story = Story::autoscaled("deny", "").await?;
+    story.scale(4).await?;
+
+    let failed = story.helm(&format!("{STRICT},motd=bad,fails=post-upgrade --atomic")).await?;
+    ensure!(failed.stderr.contains("has been rolled back"), "{failed:?}");
+    ensure!(!failed.stderr.contains("conflict"), "{failed:?}");
+    story.has_state("1.0.1", 2, "first").await?;
+
+    // The count needs no owner to outlast the upgrades that succeed.
+    story.scale(5).await?;
+    for motd in ["second", "third"] {
+        story.says(&format!("{STRICT},motd={motd} --atomic")).await?;
+        story.has_state("1.0.1", 5, motd).await?;
+    }
+    Ok(())
 }
 
 #[rstest]

@@ -2,6 +2,7 @@
 //! grants on the real API server, and the operator that it installs.
 
 mod accidents;
+mod agreement;
 mod around;
 mod bed;
 mod company;

@@ -78,3 +78,11 @@ async fn no_older_version_starts_and_no_part_stays_behind(
 async fn the_first_pipes_keep_the_running_version() -> Result<()> {
     play(Bed::installed().await?, "first-pipe", Major::Four).await
 }
+
+#[rstest]
+#[tokio::test]
+async fn the_guard_tells_a_forgotten_flag_from_an_undo(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
+    play(Bed::installed().await?, "guard", major).await
+}

@@ -24,9 +24,9 @@ pub struct UpgradeMark {
     /// The chart's images that a person has accepted, for example with `--accept-image`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted: BTreeSet<String>,
-    /// The images that the chart's `helmGuard` lets Helm write: an accepted image, and the one that
-    /// a rollback of that upgrade restores. An admission policy has no clock, so the operator
-    /// empties this list.
+    /// The images that the chart's `helmGuard` lets Helm write: those that `belay` has let pass,
+    /// and those that a rollback of that upgrade restores. An admission policy has no clock, so the
+    /// operator empties this list.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unguarded: BTreeSet<String>,
     /// The time until which the upgrade may still be running.
@@ -63,6 +63,14 @@ pub struct UpgradeStart {
     /// operator has not repaired that yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unrepaired_since: Option<Timestamp>,
+    /// Whether both the upgrade and its rollback write the annotation `checked`. The chart's
+    /// `helmGuard` then takes a write without that annotation for one that has forgotten `belay`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub checked: bool,
+    /// Whether the earlier revision has Belay's settings only in its pod template, so that a
+    /// rollback removes the copies that `belay` makes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_copies: bool,
 }
 
 impl UpgradeMark {

@@ -13,13 +13,12 @@ use serde_json::json;
 
 use super::{AvoidedFailure, RollbackCheck};
 use crate::{
-    cluster::{FetchedObject, ObjectRef, WorkloadKey},
+    cluster::{FetchedObject, LiveWorkload, ObjectRef, WorkloadKey},
     program::read::Connection,
     report::Report,
 };
 
-/// The field manager of a dry run that the chart's `helmGuard` judges as if Helm had written it.
-/// The mode `deny` ignores it, because it lets the rollback of an upgrade with `belay` pass.
+/// The field manager of a dry run that asks the cluster's own admission policies about an image.
 const ROLLBACK_CHECK_MANAGER: &str = "belay-rollback-check";
 
 impl RollbackCheck<'_> {
@@ -72,7 +71,9 @@ impl RollbackCheck<'_> {
         let repo = self.run.context.cli.annotation_prefix.key(AnnotationKey::Repo);
         // The operator puts the running version back only on a workload that it follows, either
         // after this upgrade or with the annotations that the rollback restores.
-        let is_repaired = outdated.target.is_some() || annotations.get(repo).is_some();
+        let is_followed = outdated.target.is_some() || annotations.get(repo).is_some();
+        let live = self.pod_of(previous).and_then(|pod| pod.workload.live());
+        let is_repaired = is_followed && !live.is_some_and(LiveWorkload::is_only_observed);
         if self.rolls_back_on_failure() && !is_repaired {
             let harm =
                 "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)";
