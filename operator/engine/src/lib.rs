@@ -11,6 +11,7 @@ pub mod analysis;
 pub mod approval;
 mod breaker;
 pub mod driver;
+pub mod fallback;
 pub mod first_update;
 pub mod group;
 pub mod history;

@@ -3,9 +3,12 @@
 use std::{collections::HashMap, sync::Arc};
 
 use belay_adapters::cluster::PodSelector;
-use belay_api::{AnnotationPrefix, TargetName, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix, TargetName, annotations::AnnotationKey, names::is_dns1123_subdomain,
+};
 use belay_engine::{
-    annotations::{HELM_RELEASE_NAME, Source, target_name},
+    annotations::{HELM_RELEASE_NAME, Source, is_dns_label, target_name},
+    fallback::name_in_force,
     observed::WorkloadFacts,
     placement::Placement,
     workload::{TemplatePodSpec, WorkloadKind, WorkloadObject},
@@ -59,10 +62,10 @@ impl Workload {
         // manifest.
         facts.annotations.retain(|key, _| prefix.strip(key).is_some() || key == HELM_RELEASE_NAME);
 
-        let annotation = |key| facts.annotations.get(&prefix.key(key));
-        let repo = annotation(AnnotationKey::Repo);
-        let scaled_object = annotation(AnnotationKey::ScaledObject).filter(|name| !name.is_empty());
-        let group = annotation(AnnotationKey::Group).filter(|name| !name.is_empty());
+        let repo = facts.annotations.get(&prefix.key(AnnotationKey::Repo));
+        let scaled_object =
+            name_in_force(&facts, prefix, AnnotationKey::ScaledObject, is_dns1123_subdomain);
+        let group = name_in_force(&facts, prefix, AnnotationKey::Group, is_dns_label);
 
         let pod = object.spec.pod();
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
@@ -75,8 +78,8 @@ impl Workload {
             id: WorkloadId::new(object.kind, NamespacedName::from_metadata(&object.metadata)),
             is_followed: repo.is_some(),
             repo: repo.and_then(|text| text.parse().ok()),
-            scaled_object: scaled_object.cloned(),
-            group: group.cloned(),
+            scaled_object,
+            group,
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
             pod_selector: PodSelector::from_workload(object).ok(),
             placement: pod.map(TemplatePodSpec::placement).unwrap_or_default(),

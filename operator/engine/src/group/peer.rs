@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{Derived, Fingerprint};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
+    fallback::settings_in_force,
     first_update::is_updated,
     history::{announced_reason, created, has_ended, last_activation, open_activation, reason},
     settings::Settings,
@@ -40,7 +41,7 @@ pub struct Peer {
 pub(crate) struct MemberSummary {
     /// Its target name, or its workload's if its annotations are invalid.
     pub(crate) name: String,
-    /// `None` if its annotations are invalid.
+    /// `None` if its annotations are invalid, and no earlier ones are in force.
     pub(crate) settings: Option<Box<TargetSettings>>,
     pub(crate) active: Option<Arc<Release>>,
     /// Its blocks, including expired ones, each with the Release that stores it.
@@ -104,7 +105,8 @@ impl Peer {
     }
 
     fn summarize(&self, operator: &Settings) -> MemberSummary {
-        let settings = match self.workload.parse_annotations(operator) {
+        let releases = self.releases.iter().map(AsRef::as_ref);
+        let settings = match settings_in_force(&self.workload, releases.clone(), operator) {
             ParsedAnnotations::Followed { settings, .. } => Some(settings),
             ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
         };
@@ -132,7 +134,7 @@ impl Peer {
             blocks,
             migrations,
             request: DeployRequest::from_workload(&self.workload, prefix).map(Box::new),
-            is_updated: is_updated(&self.workload, self.releases.iter().map(AsRef::as_ref), prefix),
+            is_updated: is_updated(&self.workload, releases, prefix),
             fingerprint: Fingerprint::default(),
         };
         summary.fingerprint = Fingerprint::from_member(self, &summary, prefix);

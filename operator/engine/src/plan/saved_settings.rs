@@ -21,7 +21,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Step, common::objects::annotate_release};
 use crate::{
-    annotations::{Hold, annotation, stops_updates},
+    annotations::{Hold, ParsedAnnotations, annotation, stops_updates},
     history::{activations, is_same},
     observed::{Undo, WorkloadFacts},
     settings::Settings,
@@ -86,6 +86,7 @@ pub(super) struct Correction {
 pub(super) struct SavedSettings<'a> {
     workload: &'a WorkloadFacts,
     releases: Vec<&'a Release>,
+    operator: &'a Settings,
     prefix: &'a AnnotationPrefix,
     now: Timestamp,
     /// The settings that the workload has now.
@@ -113,12 +114,8 @@ impl<'a> SavedSettings<'a> {
             }
         }
 
-        let on_workload = workload.annotation(prefix, AnnotationKey::Held);
-        let on_releases = releases.iter().filter_map(|release| copy_on(release, prefix));
-        let texts = on_workload.into_iter().chain(on_releases);
-        let copies = texts.filter_map(|text| SettingsCopy::parse(text, prefix));
-        let newest = copies.max_by_key(|saved| saved.time);
-        Self { workload, releases, prefix, now, live, newest }
+        let newest = SettingsCopy::newest(workload, releases.iter().copied(), prefix);
+        Self { workload, releases, operator: settings, prefix, now, live, newest }
     }
 
     fn annotation(&self, key: AnnotationKey) -> Option<&'a str> {
@@ -135,6 +132,43 @@ impl<'a> SavedSettings<'a> {
         let saved_undo = self.own_copy().and_then(|saved| saved.undo.as_ref());
         let saved_time = saved_undo.map(|undo| undo.time);
         self.workload.undo.as_deref().filter(|undo| Some(undo.time) > saved_time)
+    }
+
+    /// Whether there has been an undo since the settings were saved.
+    ///
+    /// The undo of a restart only removes a field from the pod template, and so leaves no entry in
+    /// `managedFields`. It shows in that the very next template is no longer a restarted one, while
+    /// `kubectl annotate` never changes the template. The revision rises a moment later.
+    fn was_undone(&self) -> bool {
+        // A forced upgrade removes that field too.
+        let before_helm = self.own_copy().filter(|saved| self.workload.helm_wrote <= saved.time);
+        let restarted = before_helm.and_then(|saved| saved.restarted_revision);
+        let has_lost_restart =
+            self.workload.revision.zip(restarted).is_some_and(|(now, saved)| {
+                !now.is_restarted && now.number <= saved.saturating_add(1)
+            });
+        has_lost_restart || self.new_undo().is_some()
+    }
+
+    /// The settings that only the pod template has, and that the workload has never had. Belay reads
+    /// none there, so an update might be one that they forbid. A setting that a person has removed
+    /// from the workload stays on the pods until the next upgrade, and does not count.
+    pub(super) fn never_copied(&self) -> Vec<(String, &'a str)> {
+        // `belay` has copied all that the pod template had when it left one of these.
+        let has_seen_belay = [AnnotationKey::Piped, AnnotationKey::HelmUpgrade]
+            .into_iter()
+            .any(|key| self.annotation(key).is_some());
+        if has_seen_belay || self.workload.lacks_copied_settings {
+            return Vec::new();
+        }
+
+        let has_had = |name: &String| {
+            self.own_copy().is_some_and(|saved| {
+                saved.settings.contains_key(name) || saved.removed.contains(name)
+            })
+        };
+        let settings = self.workload.pod_only_settings.iter().filter(|(name, _)| !has_had(name));
+        settings.map(|(name, value)| (self.key(name), value.as_str())).collect()
     }
 
     /// Whether the workload should have this copy, but has another one or none.
@@ -205,7 +239,7 @@ impl<'a> SavedSettings<'a> {
             return None;
         }
 
-        if self.new_undo().is_none() || !self.own_copy()?.has_all_settings() {
+        if !self.was_undone() || !self.own_copy()?.has_all_settings() {
             return None;
         }
         self.restore().map(|correction| correction.step)
@@ -271,7 +305,7 @@ impl<'a> SavedSettings<'a> {
         // Then the settings that were removed, if all annotations were replaced. Without a copy on
         // the workload, only a new uid or an undo shows that.
         let was_replaced = if saved.only_on_release {
-            !is_same_workload || self.new_undo().is_some()
+            !is_same_workload || self.was_undone()
         } else {
             self.has_lost_copy(saved) && !self.is_copy_lost_to_apply(saved)
         };
@@ -283,7 +317,7 @@ impl<'a> SavedSettings<'a> {
         // from a new manifest, because it brings Belay's own annotations back from the ReplicaSet.
         let belay_keys = [AnnotationKey::Held, AnnotationKey::Release];
         let has_belay_keys = belay_keys.into_iter().any(|key| self.annotation(key).is_some());
-        let was_undone = is_same_workload && (self.new_undo().is_some() || has_belay_keys);
+        let was_undone = is_same_workload && (self.was_undone() || has_belay_keys);
         for (name, value) in &saved.settings {
             // A recreation or a forced upgrade brings its own settings, so only a hold is put back.
             let is_wanted = was_undone || (name == HOLD && is_held(&saved.settings));
@@ -382,7 +416,7 @@ impl<'a> SavedSettings<'a> {
             && saved.settings == self.live
             && saved.only_on_release == only_on_release
             && saved.in_file == self.workload.has_held_in_file
-            && self.new_undo().is_none()
+            && !self.was_undone()
         {
             return self.keep_on_one_release(&saved.text, release?);
         }
@@ -420,7 +454,23 @@ impl<'a> SavedSettings<'a> {
     fn new_copy(&self, settings: SettingValues, placement: Placement) -> String {
         let previous = self.newest.as_ref().and_then(|saved| saved.time);
         let earliest = previous.map(|time| time::after_signed(time, SignedDuration::from_secs(1)));
+        let is_valid = matches!(
+            self.workload.parse_settings(&settings, self.operator),
+            ParsedAnnotations::Followed { .. }
+        );
+        let earlier = self.own_copy();
+        let last_valid = earlier
+            .filter(|_| !is_valid)
+            .map(|earlier| earlier.last_valid.as_ref().unwrap_or(&earlier.settings).clone());
+        // Only the settings that the pod template still has need to be remembered.
+        let had = earlier.iter().flat_map(|saved| saved.settings.keys().chain(&saved.removed));
+        let removed = had.filter(|name| self.workload.pod_only_settings.contains_key(*name));
+        let restarted = self.workload.revision.filter(|revision| revision.is_restarted);
+
         let saved = SettingsCopy {
+            last_valid,
+            removed: removed.filter(|name| !settings.contains_key(*name)).cloned().collect(),
+            restarted_revision: restarted.map(|revision| revision.number),
             settings,
             uid: self.workload.uid.clone(),
             time: earliest.max(Some(self.now)),

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use super::{ListedVersion, RunningImage, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
+    fallback::settings_in_force,
     group::Group,
     history::{end_time, images, last_activation, open_activation},
     image::{ImageRef, Repository},
@@ -141,19 +142,20 @@ impl WantedReleases {
 }
 
 impl SourceQuery {
-    /// Returns `None` if the workload is not followed, has invalid annotations, or is in the mode
+    /// Returns `None` if the workload is not followed, has no settings in force, or is in the mode
     /// `manual`. `releases` are those of its namespace. `latest` returns a repository's latest
     /// release once it has been read. If that release does not decide the next version, the query
     /// asks for more.
     pub fn for_workload<'r>(
         workload: &WorkloadFacts,
-        releases: impl IntoIterator<Item = &'r Release>,
+        releases: impl IntoIterator<Item = &'r Release, IntoIter: Clone>,
         settings: &Settings,
         latest: impl FnOnce(&RepoSlug) -> Option<ListedVersion>,
         now: Timestamp,
     ) -> Option<Self> {
+        let releases = releases.into_iter();
         let ParsedAnnotations::Followed { settings: target, .. } =
-            workload.parse_annotations(settings)
+            settings_in_force(workload, releases.clone(), settings)
         else {
             return None;
         };

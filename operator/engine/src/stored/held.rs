@@ -1,13 +1,17 @@
 //! The annotation `held` of a Release or a workload: a copy of the workload's settings, from which
-//! Belay puts them back after `kubectl rollout undo`.
+//! Belay puts them back after `kubectl rollout undo`. While they are invalid, it also has the last
+//! valid ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{annotations::is_unknown, observed::Undo};
+use crate::{
+    annotations::{annotation, is_unknown},
+    workload::facts::{Undo, WorkloadFacts},
+};
 
 // The names of three annotations, without the prefix.
 pub(crate) const HOLD: &str = "hold";
@@ -23,6 +27,15 @@ pub(crate) type SettingValues = BTreeMap<String, String>;
 pub struct SettingsCopy {
     #[serde(default)]
     pub(crate) settings: SettingValues,
+    /// The last valid settings, if `settings` are invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_valid: Option<SettingValues>,
+    /// The names of the settings that the workload once had, and no longer has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) removed: BTreeSet<String>,
+    /// The Deployment's revision, if its pod template was that of a `kubectl rollout restart`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restarted_revision: Option<i64>,
     /// The workload's uid.
     #[serde(alias = "workload")]
     pub(crate) uid: String,
@@ -68,6 +81,41 @@ impl SettingsCopy {
         copy.settings.retain(|name, _| is_saved(prefix, name));
         text.clone_into(&mut copy.text);
         Some(copy)
+    }
+
+    /// The newest copy, on the workload or on any of these Releases.
+    pub(crate) fn newest<'r>(
+        workload: &WorkloadFacts,
+        releases: impl IntoIterator<Item = &'r Release>,
+        prefix: &AnnotationPrefix,
+    ) -> Option<Self> {
+        Self::all(workload, releases, prefix).into_iter().max_by_key(|saved| saved.time)
+    }
+
+    /// The last valid settings of this very workload. `releases` may include other targets'.
+    pub(crate) fn last_valid_of<'r>(
+        workload: &WorkloadFacts,
+        releases: impl IntoIterator<Item = &'r Release>,
+        prefix: &AnnotationPrefix,
+    ) -> Option<SettingValues> {
+        let copies = Self::all(workload, releases, prefix).into_iter();
+        let newest =
+            copies.filter(|saved| saved.uid == workload.uid).max_by_key(|saved| saved.time)?;
+        Some(newest.last_valid.unwrap_or(newest.settings))
+    }
+
+    fn all<'r>(
+        workload: &WorkloadFacts,
+        releases: impl IntoIterator<Item = &'r Release>,
+        prefix: &AnnotationPrefix,
+    ) -> Vec<Self> {
+        let on_workload = workload.annotation(prefix, AnnotationKey::Held);
+        let mut copies = Vec::from_iter(on_workload.and_then(|text| Self::parse(text, prefix)));
+        for release in releases {
+            let text = annotation(&release.metadata, prefix, AnnotationKey::Held);
+            copies.extend(text.and_then(|text| Self::parse(text, prefix)));
+        }
+        copies
     }
 
     pub fn to_annotation(&self) -> String {

@@ -16,7 +16,7 @@ use belay_workload::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{REVISION_ANNOTATION, WorkloadKind, WorkloadObject};
+use super::{RESTARTED_AT, REVISION_ANNOTATION, WorkloadKind, WorkloadObject};
 use crate::{
     annotations::{
         AnnotatedWorkload, AnnotationProblem, COPIES_LOST, ContainerName, EnabledFeatures,
@@ -51,6 +51,12 @@ pub struct WorkloadFacts {
     /// If the annotation `copies` is `lost`, `annotations` includes the pod template's settings.
     #[serde(rename = "lacksCopies", default)]
     pub lacks_copied_settings: bool,
+    /// The settings that its pod template has and its own annotations lack, without the prefix.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pod_only_settings: BTreeMap<String, String>,
+    /// Its revision, if it is a Deployment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<Revision>,
     /// Whether the manifest of its last `kubectl apply` had the annotation `held`, as an export does.
     #[serde(rename = "heldInFile", default, skip_serializing_if = "std::ops::Not::not")]
     pub has_held_in_file: bool,
@@ -79,6 +85,27 @@ pub struct WorkloadFacts {
     pub template_hash: Option<String>,
     /// The state of its rollout. The caller fills in `images_are_stored` and the pods later.
     pub rollout: RolloutFacts,
+}
+
+/// The revision of a Deployment, which rises with each change of its pod template.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Revision {
+    pub number: i64,
+    /// Whether the pod template has the annotation of `kubectl rollout restart`.
+    pub is_restarted: bool,
+}
+
+impl Revision {
+    fn find(object: &WorkloadObject) -> Option<Self> {
+        let number =
+            object.metadata.annotations.as_ref()?.get(REVISION_ANNOTATION)?.parse().ok()?;
+        let of_pods = object.spec.pod_annotations();
+        Some(Self {
+            number,
+            is_restarted: of_pods.is_some_and(|all| all.contains_key(RESTARTED_AT)),
+        })
+    }
 }
 
 /// A container of a pod template.
@@ -236,6 +263,8 @@ impl WorkloadFacts {
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             deleting: metadata.deletion_timestamp.is_some(),
+            pod_only_settings: pod_only_settings(object, prefix, &annotations),
+            revision: Revision::find(object),
             annotations,
             lacks_copied_settings,
             has_held_in_file,
@@ -253,18 +282,7 @@ impl WorkloadFacts {
 
     /// Parses its annotations.
     pub fn parse_annotations(&self, settings: &Settings) -> ParsedAnnotations {
-        let live: Vec<_> = self.containers.iter().map(|container| container.live.clone()).collect();
-        let workload = AnnotatedWorkload {
-            kind: &self.kind,
-            name: &self.name,
-            annotations: &self.annotations,
-            containers: &live,
-            applied: &self.applied,
-            progress_deadline: self.rollout.progress_deadline,
-        };
-        let features = EnabledFeatures { image_check_skip: settings.image_check_skip };
-
-        let mut parsed = parse_annotations(&settings.prefix, workload, features);
+        let mut parsed = self.parse(&self.annotations, settings);
         if self.lacks_copied_settings
             && let ParsedAnnotations::Followed { settings: target, .. } = &mut parsed
         {
@@ -275,6 +293,36 @@ impl WorkloadFacts {
             target.gate_problems.push(AnnotationProblem::new(key, None, problem));
         }
         parsed
+    }
+
+    /// Parses other settings than its own, whose names lack the prefix, against its pod template.
+    pub(crate) fn parse_settings(
+        &self,
+        values: &BTreeMap<String, String>,
+        settings: &Settings,
+    ) -> ParsedAnnotations {
+        let with_prefix = |(name, value): (&String, &String)| {
+            (format!("{}/{name}", settings.prefix), value.clone())
+        };
+        self.parse(&values.iter().map(with_prefix).collect(), settings)
+    }
+
+    fn parse(
+        &self,
+        annotations: &BTreeMap<String, String>,
+        settings: &Settings,
+    ) -> ParsedAnnotations {
+        let live: Vec<_> = self.containers.iter().map(|container| container.live.clone()).collect();
+        let workload = AnnotatedWorkload {
+            kind: &self.kind,
+            name: &self.name,
+            annotations,
+            containers: &live,
+            applied: &self.applied,
+            progress_deadline: self.rollout.progress_deadline,
+        };
+        let features = EnabledFeatures { image_check_skip: settings.image_check_skip };
+        parse_annotations(&settings.prefix, workload, features)
     }
 
     pub(crate) fn annotation(&self, prefix: &AnnotationPrefix, key: AnnotationKey) -> Option<&str> {
@@ -339,6 +387,24 @@ fn recover_pod_settings(
         }
     }
     true
+}
+
+/// The settings that only the pod template has. `prefix` ends with its slash.
+fn pod_only_settings(
+    object: &WorkloadObject,
+    prefix: &str,
+    annotations: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    let mut settings = BTreeMap::new();
+    for (key, value) in object.spec.pod_annotations().into_iter().flatten() {
+        if let Some(name) = key.strip_prefix(prefix)
+            && name.parse().is_ok_and(AnnotationKey::is_set_on_workloads)
+            && !annotations.contains_key(key)
+        {
+            settings.insert(name.to_owned(), value.clone());
+        }
+    }
+    settings
 }
 
 /// An image that is lent to Helm is still the operator's, and counts as shared between the two.

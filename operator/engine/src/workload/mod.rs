@@ -9,7 +9,10 @@ pub use belay_workload::{
     listed_containers, may_be_followed,
 };
 
-pub use self::object::{RESTARTED_AT, WorkloadObject, WorkloadStatus};
+pub use self::{
+    facts::Revision,
+    object::{RESTARTED_AT, WorkloadObject, WorkloadStatus},
+};
 
 /// The annotation in which the Deployment controller numbers a Deployment's pod templates.
 pub const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";

@@ -176,6 +176,8 @@ impl Deployment {
                 .collect(),
             containers: self.containers.iter().map(state).collect(),
             followed_owners: Vec::new(),
+            pod_only_settings: BTreeMap::new(),
+            revision: None,
             undo: None,
             selector_to_share: None,
             has_held_in_file: false,

@@ -28,6 +28,7 @@ mod events;
 mod first_update;
 mod group;
 mod helm_job;
+mod invalid_settings;
 mod jobs;
 mod keda;
 mod kubelet;
@@ -86,10 +87,12 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "Stalled Broken",
     "Stalled ChangedByPerson",
     "Stalled FieldConflict",
+    "Stalled InvalidConfig",
     "Stalled ManagedByGitOps",
     "Stalled RollbackFailed",
     "Stalled Withdrawn",
     "a policy acts after its wait",
+    "a rollback despite a typo",
     "block BlockedTemporarily",
     "accident Accepted",
     "accident Forgotten",

@@ -184,6 +184,7 @@ impl Namespace {
     ) -> Result<Option<ApplyKind>, String> {
         self.members[index].check_truth(plan)?;
         self.check_first_update(index, plan)?;
+        self.check_typos(index, plan)?;
         match (&plan.step, &plan.status) {
             (Some(Step::Apply(intent)), _) => return self.reason_for(index, intent).map(Some),
             (Some(Step::ReleaseStatus { name, status, .. }), _) => {

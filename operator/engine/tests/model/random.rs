@@ -6,6 +6,7 @@ use belay_api::Duration;
 use belay_engine::{observed::ReleaseLimit, workload::WorkloadKind};
 
 use crate::{
+    invalid_settings::TYPOS,
     kubelet::{Application, Outage},
     namespace::{HOUR, Namespace},
     operator::Crash,
@@ -76,10 +77,11 @@ pub(crate) enum Feature {
     LongBake,
     StatefulSet,
     HelmRelease,
+    Typo,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 36] = [
+    pub(crate) const ALL: [Self; 37] = [
         Self::GitHub,
         Self::Tags,
         Self::FixedTag,
@@ -116,6 +118,7 @@ impl Feature {
         Self::LongBake,
         Self::StatefulSet,
         Self::HelmRelease,
+        Self::Typo,
     ];
 
     /// Whether two features cannot occur together. `other` comes later in [`Self::ALL`].
@@ -148,6 +151,8 @@ pub(crate) struct Sequence {
     uses_manual_mode: bool,
     /// Draws what `belay` sees in the chart of a Helm release.
     checks: Rng,
+    /// Draws invalid settings.
+    typos: Rng,
     /// Draws the odd tags at the end.
     ending: Rng,
     approval: &'static str,
@@ -213,6 +218,7 @@ impl Sequence {
                 .then(|| Rng::new(seed.rotate_left(16))),
             uses_manual_mode: !is_calm && seed % 16 == 3,
             checks: Rng::new(seed.rotate_left(8)),
+            typos: Rng::new(seed.rotate_left(24)),
             ending: Rng::new(seed.rotate_left(48)),
             approval,
             is_verbose,
@@ -379,8 +385,26 @@ impl Sequence {
             _ => self.shop.members[index].disturb(),
         }
         self.maybe_check();
+        self.maybe_mistype(40)?;
         self.maybe_deploy()?;
         self.maybe_trouble(30)
+    }
+
+    /// In one of `odds` calls, a setting is invalid for a while. A version that fails meanwhile must
+    /// be rolled back as ever, unless the typo is in `on-failure` or `mode`.
+    fn maybe_mistype(&mut self, odds: usize) -> Result<(), String> {
+        if self.trouble.is_none() || self.typos.roll(odds) != 0 {
+            return Ok(());
+        }
+
+        let index = self.typos.roll(self.shop.members.len());
+        let typo = *self.typos.pick(&TYPOS);
+        let seconds = *self.typos.pick(&[20, 150, 1_500]);
+        self.reach(Feature::Typo, index);
+        self.shop.with_typo(index, typo, |shop| {
+            shop.work(seconds)?;
+            shop.check_safety_net(index)
+        })
     }
 
     /// Now and then, an upgrade through `belay` reaches some of the workloads.
@@ -496,6 +520,7 @@ impl Sequence {
         if self.has(Feature::Migration) {
             self.shop.end_jobs(true);
         }
+        self.maybe_mistype(4)?;
         let seconds = *self.rng.pick(&[20, 150, 150]);
         self.maybe_trouble(4)?;
         self.shop.work(seconds + self.slowness() * seconds / 150)?;

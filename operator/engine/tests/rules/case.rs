@@ -141,6 +141,8 @@ impl Case {
             lacks_copied_settings: false,
             annotation_owners: Vec::new(),
             followed_owners: Vec::new(),
+            pod_only_settings: BTreeMap::new(),
+            revision: None,
             undo: None,
             selector_to_share: None,
             applied: AppliedContainers::default(),

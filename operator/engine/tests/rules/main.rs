@@ -36,6 +36,7 @@ mod healthy_template;
 mod helm_upgrade;
 mod hold;
 mod hostile;
+mod invalid_settings;
 mod judge;
 mod keda;
 mod migration;

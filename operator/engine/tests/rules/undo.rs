@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::target::Gate;
-use belay_engine::{observed::Undo, plan::Step};
+use belay_engine::{observed::Undo, plan::Step, workload::Revision};
 use rstest::rstest;
 
 use crate::{
@@ -92,6 +92,7 @@ const SIGNED: &str = r#"{"hold":"true","by":"ida","time":"2026-03-01T00:00:00Z"}
 #[case::held(&[], &[("hold", "true"), ("held-by", SIGNED)], false)]
 #[case::observed(&[], &[("mode", "observe")], false)]
 #[case::misspelt_gate(&[], &[("aproval", "all")], false)]
+#[case::invalid_value(&[], &[("bake", "5 min")], false)]
 #[case::unknown_added(&[], &[("dry-run", "true")], false)]
 #[case::unknown_removed(&[("dry-run", "true"), ("dry-run", "")], &[], true)]
 #[case::misplaced_removed(&[("release-limit", "5"), ("release-limit", "")], &[], true)]
@@ -262,4 +263,25 @@ fn unchanged_settings_cost_no_write() {
     steps.extend(case.settle(HOUR));
     steps.retain(|step| matches!(step, Step::Annotate { .. } | Step::AnnotateWorkload { .. }));
     assert_eq!(steps, []);
+}
+
+/// Somebody has restarted the pods, and kubectl has set the settings only afterwards.
+#[rstest]
+#[case::all_settings(&[], true)]
+#[case::one_setting(&["belay.dev/repo"], true)]
+#[case::a_person_removes_them(&[], false)]
+fn the_undo_of_a_restart_removes_no_setting(#[case] kept: &[&str], #[case] is_undo: bool) {
+    let mut story = Story { case: Case::bare("1.0.0"), replica_set: Annotations::new() };
+    story.case.workload().revision = Some(Revision { number: 2, is_restarted: true });
+    story.edit(&[("approval", "major")]);
+    story.case.settle(HOUR);
+    let before = story.settings();
+
+    let workload = story.case.workload();
+    workload.annotations.retain(|key, _| kept.contains(&key.as_str()));
+    if is_undo {
+        workload.revision = Some(Revision { number: 3, is_restarted: false });
+    }
+    story.case.settle(HOUR);
+    assert_eq!(story.settings(), if is_undo { before } else { Annotations::new() });
 }

@@ -12,7 +12,7 @@ pub(crate) fn excerpt(text: &str) -> String {
 }
 
 /// Whether `text` is a DNS-1123 label, as the name of a container or a group must be.
-pub(crate) fn is_dns_label(text: &str) -> bool {
+pub fn is_dns_label(text: &str) -> bool {
     text.len() <= MAX_DNS_LABEL_LENGTH && !text.contains('.') && is_dns1123_subdomain(text)
 }
 

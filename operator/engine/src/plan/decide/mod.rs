@@ -141,8 +141,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     }
     request::answer(target, is_contested, findings)?;
 
-    // An invalid `approval` or `window` stops only updates, so it is checked after the rollbacks
-    // and repairs.
+    // An invalid setting stops only updates, so it is checked after the rollbacks and repairs.
     if !may_move || !target.settings.gate_problems.is_empty() {
         select::list_candidates(target, findings);
         return Continue(());

@@ -4,6 +4,8 @@ use belay_api::{
     NamedValue as _,
     annotations::ImageCheck,
     conditions::{ConditionStatus, State as _, carry_transition_times, find},
+    limits,
+    shell::quote,
     target::Note,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -20,6 +22,7 @@ use crate::{
         target_view::Target,
         unchecked,
     },
+    support::message::Message,
     version::TagTemplate,
 };
 
@@ -34,9 +37,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     unchecked::keep_note(target, findings);
 
     if !target.settings.gate_problems.is_empty() {
-        let problems: Vec<_> =
-            target.settings.gate_problems.iter().map(ToString::to_string).collect();
-        findings.stall(Stall::InvalidConfig, problems.join("; "));
+        findings.stall(Stall::InvalidConfig, describe_problems(target));
     }
     if !target.settings.left_out.is_empty() {
         findings.note(Note::ContainerLeftOut, describe_left_out(target));
@@ -52,6 +53,23 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     }
 
     note_change_by_admission(target, findings);
+}
+
+/// Lists what is wrong with the settings, with the command that copies those of the pod template.
+fn describe_problems(target: &Target<'_>) -> Message {
+    let problems: Vec<_> = target.settings.gate_problems.iter().map(ToString::to_string).collect();
+    let cause = problems.join("; ");
+
+    let mut assignments = Vec::new();
+    for (key, value) in target.saved_settings.never_copied() {
+        assignments.push(quote(&format!("{key}={value}")).into_owned());
+    }
+    let command = format!("kubectl annotate {} {}", target.kubectl_args(), assignments.join(" "));
+    // A command that the status would cut off must not be pasted.
+    if assignments.is_empty() || command.len() > limits::ITEM_MESSAGE {
+        return cause.into();
+    }
+    Message::with_command(cause, command)
 }
 
 /// Notes the first image that an admission webhook or policy has changed when Belay applied it.

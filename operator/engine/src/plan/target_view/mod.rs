@@ -41,7 +41,8 @@ pub(super) use self::{
 use super::{findings::Stall, saved_settings::SavedSettings};
 use crate::{
     advice::IN_PLACE_FOR_NEXT_JOB,
-    annotations::{ParsedAnnotations, TargetSettings},
+    annotations::{AnnotationProblem, ParsedAnnotations, TargetSettings},
+    fallback::settings_in_force,
     group::GroupView,
     history::{History, is_proven, name, tag},
     judge::{RolloutFacts, RolloutLimits},
@@ -119,7 +120,8 @@ impl<'a> Target<'a> {
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
         let release_target = observed.target.get().map_err(NoTarget::Unknown)?;
 
-        let mut settings = match workload.parse_annotations(operator) {
+        let releases = observed.releases.value().into_iter().flatten().map(AsRef::as_ref);
+        let mut settings = match settings_in_force(workload, releases, operator) {
             ParsedAnnotations::Followed { settings } => settings,
             ParsedAnnotations::NotFollowed => return Err(NoTarget::NotFollowed),
             ParsedAnnotations::Problems(problems) => {
@@ -150,6 +152,11 @@ impl<'a> Target<'a> {
             .collect();
         let marks = UpgradeMarks::parse(workload, &releases, &operator.prefix);
         let saved_settings = SavedSettings::new(workload, releases.clone(), operator, now);
+        for (key, _) in saved_settings.never_copied() {
+            let problem =
+                "only the pod template has it, and Belay reads the workload's annotations";
+            settings.gate_problems.push(AnnotationProblem::new(key, None, problem));
+        }
         let history = History::new(
             &observed.namespace,
             settings.target.clone(),

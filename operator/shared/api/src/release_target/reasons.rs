@@ -93,11 +93,12 @@ table! {
     "reason of Stalled";
     /// Reasons of a ReleaseTarget's `Stalled`, which is present only while updates have stopped.
     pub enum StalledReason: UpdateStep {
-        /// An annotation is invalid or unknown, or the workload's configuration is invalid.
+        /// An annotation is invalid or unknown, or the workload's configuration is invalid. Updates
+        /// stop. Alarms go on, and so do rollbacks if the last valid settings still fit the pods.
         InvalidConfig = "InvalidConfig", Policy
             => [Advice("correct the workload's annotations, in its chart too")],
         /// Belay cannot read one of the objects of the target or its group, such as a Release. It
-        /// does nothing for the target meanwhile, not even a rollback.
+        /// changes no image meanwhile, not even for a rollback, but it still raises the alarm.
         UnreadableObject = "UnreadableObject", Policy
             => [Advice("correct the object that the message names")],
         /// An older workload uses the same target name or ScaledObject.

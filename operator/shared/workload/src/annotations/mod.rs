@@ -39,6 +39,7 @@ pub use self::{
 pub use crate::{
     ContainerName, LiveContainer, is_gitops, is_helm, is_interactive_tool, is_kubectl,
     managers::{DeploymentTools, is_kubectl_apply},
+    text::is_dns_label,
 };
 
 /// The annotation with which Helm marks each object of a Helm release.
