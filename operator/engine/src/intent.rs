@@ -56,6 +56,9 @@ pub struct Intent {
     /// The followed containers, for the annotation `followed`.
     #[serde(default)]
     pub followed: Vec<ContainerName>,
+    /// Whether that Release runs already, so that Belay only takes its images back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_active: bool,
     /// Whether to take the fields from their other managers.
     pub force: bool,
     #[serde(default)]

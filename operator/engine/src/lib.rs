@@ -6,6 +6,7 @@
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
+pub mod admission;
 pub mod advice;
 pub mod analysis;
 pub mod approval;

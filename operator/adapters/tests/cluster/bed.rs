@@ -221,6 +221,7 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
         images: images.iter().map(image).collect(),
         release: "web-1234567".to_owned(),
         followed: images.iter().map(|text| image(text).container).collect(),
+        is_active: false,
         force,
         reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,

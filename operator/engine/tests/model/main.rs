@@ -255,6 +255,7 @@ fn the_rules_notice_an_image_that_no_release_names() {
         images: images.collect(),
         release: "none".to_owned(),
         followed: Vec::new(),
+        is_active: false,
         force: false,
         reason: ApplyReason::Update,
         attempt: None,

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
+    admission::silent_refusal,
     observed::{DryRun, Fact, ImageAnswer, RefusalCause, TargetRecord, WorkloadFacts, Write},
     plan::{IntendedImage, Intent, Lookup, Plan, RecordKind, Step, plan},
 };
@@ -307,10 +308,8 @@ impl Case {
         let unsigned = intent.images.iter().find(|image| self.unsigned.contains(&image.image));
         let denial = unsigned
             .map(|image| RefusalCause::Denied { message: format!("{} is unsigned", image.image) });
-        let Some(cause) = self.refusals.pop().or_else(|| conflict(&workload, intent)).or(denial)
-        else {
-            return true;
-        };
+        let refusal = self.refusals.pop().or_else(|| conflict(&workload, intent)).or(denial);
+        let Some(cause) = refusal.or_else(|| self.keep_image(intent)) else { return true };
 
         self.failing_writes.record(Write::Apply(Box::new(intent.clone())), cause, at(self.now));
         self.failing_writes.show_applies(&mut self.observed);
@@ -320,6 +319,22 @@ impl Case {
     pub(crate) fn forget_refusals(&mut self) {
         self.failing_writes.forget(|_| true);
         self.failing_writes.show_applies(&mut self.observed);
+    }
+
+    /// Models a webhook that keeps the image. The API server still stores the rest of an apply.
+    fn keep_image(&mut self, intent: &Intent) -> Option<RefusalCause> {
+        let mut stored = self.workload().containers[0].live.clone();
+        stored.image = self.forced_image.clone()?;
+        let cause = silent_refusal(intent, self.workload(), &[stored])?;
+
+        let applied = self.workload().annotations.get("belay.dev/release");
+        if !intent.precondition.resource_version.is_empty() && applied != Some(&intent.release) {
+            let owners = vec![held_by(US, true, self.now)];
+            self.workload().containers[0].owners.clone_from(&owners);
+            self.workload().annotation_owners = owners;
+            self.annotate(belay_api::annotations::AnnotationKey::Release, &intent.release);
+        }
+        Some(cause)
     }
 
     /// Models server-side apply for the images and their annotations.

@@ -85,6 +85,8 @@ pub(crate) struct Case {
     pub(crate) failing_writes: FailingWrites,
     /// The images that admission denies.
     pub(crate) unsigned: BTreeSet<String>,
+    /// The image that a mutating webhook puts into every write.
+    pub(crate) forced_image: Option<String>,
     /// A counter that gives objects their uids and resource versions.
     pub(crate) version: u64,
     /// The reasons of all emitted events.
@@ -206,6 +208,7 @@ impl Case {
             refusals: Vec::new(),
             failing_writes: FailingWrites::default(),
             unsigned: BTreeSet::new(),
+            forced_image: None,
             version: 1,
             event_reasons: BTreeSet::new(),
             keda: Keda::default(),

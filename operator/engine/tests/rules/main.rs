@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod act;
+mod admission;
 mod advice;
 mod alarms;
 mod analysis;

@@ -10,6 +10,7 @@ use belay_api::{
     names::{ANNOTATIONS_FIELD_MANAGER, SELECTOR_FIELD_MANAGER},
 };
 use belay_engine::{
+    admission::silent_refusal,
     observed::WorkloadFacts,
     plan::{Intent, Precondition},
     workload::{WorkloadKind, WorkloadObject},
@@ -124,11 +125,15 @@ impl Writer {
         let request = workloads.patch(&workload.name, &params, &Patch::Apply(&body));
 
         match self.sender.send::<WorkloadObject>(&operation, request).await {
-            Ok(workload) => {
+            Ok(stored) => {
+                if let Some(cause) = silent_refusal(intent, workload, &stored.containers()) {
+                    return Ok(WriteResult::Refused(cause));
+                }
+
                 let manager = &self.settings.field_manager;
                 let unexpected_ownership =
-                    describe_unexpected_ownership(&workload, intent, &annotations, manager);
-                Ok(WriteResult::Applied { workload: Box::new(workload), unexpected_ownership })
+                    describe_unexpected_ownership(&stored, intent, &annotations, manager);
+                Ok(WriteResult::Applied { workload: Box::new(stored), unexpected_ownership })
             }
             // The workload is gone, so the API server has tried to create it. That is a change
             // since the plan was made, and not a missing permission.

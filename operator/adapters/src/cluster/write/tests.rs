@@ -80,6 +80,7 @@ fn intent(force: bool) -> Intent {
         images: vec![image(false, "app", "r/web:2"), image(true, "migrate", "r/web:2")],
         release: "web-target-1234567".into(),
         followed: vec!["app".parse().unwrap(), "init:migrate".parse().unwrap()],
+        is_active: false,
         force,
         reason: belay_engine::plan::ApplyReason::Update,
         attempt: None,

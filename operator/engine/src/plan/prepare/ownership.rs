@@ -29,13 +29,14 @@ pub(super) enum Retry {
 
 /// Whether an apply needs a dry run. It does only if something depends on it before it is made:
 /// other members, a migration, a KEDA pause, or a refused Rollback that it would replace. Otherwise
-/// the apply itself is the test.
+/// the apply itself is the test, unless admission has stored the last one without its image.
 pub(super) fn needs_dry_run(target: &Target<'_>) -> bool {
     let has_migration = target.settings.before.is_some();
     !target.peers.is_empty()
         || has_migration
         || pause::will_pause(target)
         || target.history.has_refused_rollback()
+        || target.kept_by_admission().is_some()
 }
 
 /// Builds the apply for a change of images.
@@ -77,6 +78,7 @@ pub(super) fn build_intent(
         images,
         release: name(change.release).to_owned(),
         followed: target.settings.containers.clone(),
+        is_active: target.history.is_active(change.release),
         force,
         reason: change.reason(),
         attempt: change.rollback.map(|attempt| attempt.number),

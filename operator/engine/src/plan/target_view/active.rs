@@ -14,6 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Target;
 use crate::{
+    admission::has_kept,
     annotations::{is_helm, is_kubectl},
     history::{
         activations, created, end_time, images, is_begun_by_helm, is_same, is_written_by_other,
@@ -50,6 +51,9 @@ impl<'a> Target<'a> {
     /// The Release that the pod template runs. Several Releases may have the same images, so this
     /// prefers the one that the annotation names, then one whose run is open, and then the newest.
     pub(super) fn find_active(&self) -> Option<&'a Release> {
+        if let Some(previous) = self.kept_by_admission() {
+            return Some(previous);
+        }
         // While Belay owns the images, its annotation counts even if admission has rewritten them.
         if let Some(annotated) = self.annotated_release()
             && !images(annotated).is_empty()
@@ -65,6 +69,24 @@ impl<'a> Target<'a> {
             })
             .or_else(|| self.newest_with_live_images(Matching::Stored))
             .or_else(|| self.newest_with_live_images(Matching::StoredOrAsked))
+    }
+
+    /// The Release that still runs, if admission has put one of its images back into Belay's last
+    /// apply. The annotation then names a Release that has never arrived.
+    pub(crate) fn kept_by_admission(&self) -> Option<&'a Release> {
+        let applied =
+            self.annotated_release().filter(|applied| open_activation(applied).is_none())?;
+        let previous = self.releases().find(|release| {
+            open_activation(release).is_some_and(|run| self.is_of_this_workload(run))
+        })?;
+
+        let is_kept = |container| {
+            let before = self.image_in(previous, container)?.stored.as_deref()?;
+            let asked = &self.image_in(applied, container)?.asked;
+            Some(has_kept(asked, before, self.live_image_of(container)))
+        };
+        let has_kept_one = self.settings.containers.iter().any(|name| is_kept(name) == Some(true));
+        (has_kept_one && self.owns_images()).then_some(previous)
     }
 
     /// Whether the followed containers run this Release's images. A container for which it has no
