@@ -43,7 +43,10 @@ struct Hashers {
 }
 
 impl Fingerprint {
-    pub(super) fn from_members<'a>(members: impl Iterator<Item = &'a MemberSummary>) -> Self {
+    pub(super) fn from_members<'a>(
+        members: impl Iterator<Item = &'a MemberSummary>,
+        is_busy_or_stalled: bool,
+    ) -> Self {
         let mut wordings_by_state = BTreeMap::<_, Vec<_>>::new();
         for MemberSummary { fingerprint, .. } in members {
             // A member looks for the first other member in a state, and may be the first one
@@ -55,6 +58,7 @@ impl Fingerprint {
         }
 
         let mut hashers = Hashers::default();
+        is_busy_or_stalled.hash(&mut hashers.facts);
         for (state, wordings) in wordings_by_state {
             (state, wordings.len()).hash(&mut hashers.facts);
             wordings.hash(&mut hashers.wording);

@@ -7,7 +7,9 @@ use belay_api::{
     annotations::AnnotationKey,
     conditions::find_true,
     reasons::ActiveReason,
-    target::{Note, TargetStatus},
+    target::{
+        CandidateStatus, Gate, Note, ProgressingReason, StalledReason, TargetStatus, WaitReason,
+    },
 };
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +18,10 @@ use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
     fallback::settings_in_force,
     first_update::is_updated,
-    history::{announced_reason, created, has_ended, last_activation, open_activation, reason},
+    history::{
+        announced_reason, created, has_ended, has_failed, has_finished_rollout, last_activation,
+        open_activation, reason,
+    },
     settings::Settings,
     stored::{blocked::Block, deploy::DeployRequest, migration::MigrationRecord},
     workload::facts::WorkloadFacts,
@@ -52,6 +57,7 @@ pub(crate) struct MemberSummary {
     pub(crate) request: Option<Box<DeployRequest>>,
     /// Whether Belay has updated it, so that no member waits for the annotation `checked`.
     pub(crate) is_updated: bool,
+    pub(super) is_busy_or_stalled: bool,
     pub(super) fingerprint: Fingerprint,
 }
 
@@ -127,10 +133,12 @@ impl Peer {
             }
         }
 
+        let active = self.releases.iter().find(|release| self.is_active(release));
         let mut summary = MemberSummary {
             name,
             settings,
-            active: self.releases.iter().find(|release| self.is_active(release)).cloned(),
+            active: active.cloned(),
+            is_busy_or_stalled: self.is_busy(active.map(AsRef::as_ref)) || self.has_own_stall(),
             blocks,
             migrations,
             request: DeployRequest::from_workload(&self.workload, prefix).map(Box::new),
@@ -139,6 +147,35 @@ impl Peer {
         };
         summary.fingerprint = Fingerprint::from_member(self, &summary, prefix);
         summary
+    }
+
+    /// Whether it rolls out, bakes, goes back, or awaits its turn.
+    fn is_busy(&self, active: Option<&Release>) -> bool {
+        let Some(status) = &self.status else { return true };
+        // A split itself shows as `Rolling`, so the workload and the Release must tell of a rollout.
+        let has_progress = find_true(&status.conditions, "Progressing")
+            .is_some_and(|progress| progress.reason != ProgressingReason::Rolling.as_str());
+        let retries_write = status
+            .waiting
+            .as_ref()
+            .is_some_and(|waiting| waiting.reason.known() == Some(WaitReason::ApiBackoff));
+        let awaits_turn =
+            status.candidates.iter().filter_map(CandidateStatus::known_gate).any(|gate| {
+                matches!(gate, Gate::InFlight | Gate::ConcurrencyLimit | Gate::WaitingForMigration)
+            });
+
+        has_progress
+            || retries_write
+            || awaits_turn
+            || self.workload.rollout.is_unfinished()
+            || active.is_some_and(|active| !has_finished_rollout(active) && !has_failed(active))
+            || self.rollback.as_ref().is_some_and(|rollback| !has_ended(rollback))
+    }
+
+    fn has_own_stall(&self) -> bool {
+        let stall =
+            self.status.as_ref().and_then(|status| find_true(&status.conditions, "Stalled"));
+        stall.is_some_and(|stall| stall.reason != StalledReason::GroupSplit.as_str())
     }
 
     /// Whether the Release runs on this workload, and not on a deleted one of the same name.

@@ -19,6 +19,8 @@ use crate::{
 pub(crate) struct GroupView {
     /// Why the members cannot move together.
     pub(crate) mismatch: Option<String>,
+    /// Whether any member is on its way to another version, or has a stall of its own.
+    pub(crate) is_busy_or_stalled: bool,
     /// The template of the migration, if any member has `before`.
     pub(crate) migration_template: Option<String>,
     /// For each version, when a member last began the group's update to it, by starting the
@@ -53,7 +55,8 @@ impl GroupView {
         }
 
         let summaries = members.iter().map(|peer| peer.summary(settings));
-        view.fingerprint = Fingerprint::from_members(summaries);
+        view.is_busy_or_stalled = summaries.clone().any(|summary| summary.is_busy_or_stalled);
+        view.fingerprint = Fingerprint::from_members(summaries, view.is_busy_or_stalled);
         view.migration_template =
             migrating_members(&valid).first().and_then(|member| member.settings.before.clone());
         view.mismatch = describe_mismatch(&valid, members.len(), &settings.prefix);

@@ -43,6 +43,7 @@ mod restore;
 mod rules;
 mod scenarios;
 mod searches;
+mod split;
 mod strategy;
 mod trouble;
 mod truth;
@@ -87,6 +88,7 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "Stalled Broken",
     "Stalled ChangedByPerson",
     "Stalled FieldConflict",
+    "Stalled GroupSplit",
     "Stalled InvalidConfig",
     "Stalled ManagedByGitOps",
     "Stalled RollbackFailed",

@@ -51,6 +51,8 @@ pub(crate) enum Stall {
     CannotCompare,
     BreakerOpen,
     NotAllowed,
+    // Any other stall may be its cause.
+    GroupSplit,
 }
 
 impl Stall {
@@ -110,6 +112,7 @@ impl Stall {
             Self::RollbackRefused | Self::RollbackFailed => StalledReason::RollbackFailed,
             Self::Withdrawn => StalledReason::Withdrawn,
             Self::GroupMismatch => StalledReason::GroupMismatch,
+            Self::GroupSplit => StalledReason::GroupSplit,
             Self::JobRefusedByAdmission | Self::MigrationCannotStart => {
                 StalledReason::MigrationCannotStart
             }

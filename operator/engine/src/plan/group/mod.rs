@@ -7,6 +7,7 @@
 mod advance;
 mod copy;
 mod migration;
+mod split;
 
 use belay_api::{annotations::AnnotationKey, target::Note};
 use jiff::SignedDuration;
@@ -22,7 +23,7 @@ pub(super) use self::{
     },
 };
 use super::{
-    findings::{Findings, Progress, Stall},
+    findings::{Findings, Stall},
     target_view::{Member, Target},
 };
 use crate::{history::tag, support::time};
@@ -52,11 +53,9 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
         findings.note(Note::MemberFails, problem);
     }
 
+    split::report(target, problem, findings);
+
     let Some(running) = target.active.map(tag) else { return };
-    if let Some(split) = describe_split(target, running) {
-        // A member that is behind usually only waits for the one that fails.
-        findings.show_progress(Progress::GroupSplit, problem.unwrap_or(split));
-    }
     // No pod tries a version in a group of only CronJobs, so that group never goes back by itself.
     if target.settings.group.is_none() || has_only_cron_jobs(target) {
         suggest_group(target, running, findings);
@@ -75,21 +74,6 @@ fn describe_worst_member(target: &Target<'_>) -> Option<String> {
         target.peers.iter().filter_map(|peer| Some((peer.name, peer.observed.pod_problem()?)));
     let (name, (_, cause)) = problems.min_by_key(|(_, (rank, _))| *rank)?;
     Some(format!("{name} of the group {group} has a problem: {cause}"))
-}
-
-/// Says that another member runs another version, which keeps this one from being Ready.
-fn describe_split(target: &Target<'_>, running: &str) -> Option<String> {
-    let group = target.settings.group.as_ref()?;
-    for peer in &target.peers {
-        let state = match peer.version() {
-            Some(other) if other != running => format!("runs {other}, not {running}"),
-            None if peer.conditions.stall.is_some() => format!("does not run {running}"),
-            _ => continue,
-        };
-        let cause = peer.cause_suffix(running);
-        return Some(format!("{} of the group {group} {state}{cause}", peer.name));
-    }
-    None
 }
 
 /// If another target was rolled back from the version that this one runs, the two may belong in a

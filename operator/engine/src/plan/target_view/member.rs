@@ -74,6 +74,11 @@ impl<'a> Member<'a> {
             })
         });
 
+        // All members share that stall. It must neither keep them from the update that ends it, nor
+        // make them quote each other without end.
+        let mut conditions = StoredConditions::new(observed.status.as_ref());
+        conditions.stall.take_if(|stall| stall.reason == Some(StalledReason::GroupSplit));
+
         Self {
             name: &summary.name,
             settings,
@@ -82,7 +87,7 @@ impl<'a> Member<'a> {
             blocks,
             observed,
             summary,
-            conditions: StoredConditions::new(observed.status.as_ref()),
+            conditions,
             request,
         }
     }
