@@ -180,3 +180,16 @@ fn in_todays_shape(key: AnnotationKey, mut value: Value) -> Value {
         _ => value,
     }
 }
+
+/// `belay` cannot use the table, so there is a second list. A key that it lacked would count as
+/// unknown, and stop all updates.
+#[test]
+fn the_annotations_that_belay_writes_on_a_workload_are_known_there() {
+    let on_workloads = ANNOTATIONS.iter().filter(|(.., on)| on.contains(&Carrier::Workload));
+    let mut in_table: Vec<_> = on_workloads.map(|(key, ..)| key.as_str()).collect();
+    let mut known = belay_engine::annotations::OWN_ANNOTATIONS.map(AnnotationKey::as_str);
+
+    in_table.sort_unstable();
+    known.sort_unstable();
+    assert_eq!(in_table, known);
+}
