@@ -34,7 +34,10 @@ pub use self::{
     shortlist::{Shortlist, TagFilter},
     update::has_update,
 };
-use crate::version::{Rank, VersionId};
+use crate::{
+    image::{digest_of, has_digest, with_digest},
+    version::{Rank, VersionId},
+};
 
 /// How many lower versions Belay tries if admission denies the chosen one. Each gets a Release.
 pub(crate) const MAX_FALLBACKS: usize = 8;
@@ -75,9 +78,8 @@ pub struct Pin {
 impl ListedVersion {
     /// For a fixed tag, `TAG@DIGEST` with the full digest, as it is written in the image reference.
     pub(crate) fn pinned_tag(&self) -> Option<String> {
-        let (tag, _) = self.tag.split_once('@')?;
-        let pin = self.pin.as_ref()?;
-        Some(format!("{tag}@{}", pin.digest))
+        let pin = self.pin.as_ref().filter(|_| has_digest(&self.tag))?;
+        Some(with_digest(&self.tag, &pin.digest))
     }
 }
 
@@ -108,10 +110,10 @@ impl Versions {
         let mut items = Vec::new();
         for candidate in candidates {
             let tag = VersionId::from(candidate.tag.as_str());
-            let digest = tag.split_once('@').filter(|_| tag.is_digest());
+            let digest = digest_of(&tag).filter(|_| tag.is_digest());
             let gate = candidate.known_gate();
             items.push(ListedVersion {
-                pin: digest.map(|(_, digest)| Pin { digest: digest.to_owned(), since: now }.into()),
+                pin: digest.map(|digest| Pin { digest: digest.to_owned(), since: now }.into()),
                 draft: gate == Some(Gate::Draft),
                 prerelease: gate == Some(Gate::Prerelease),
                 tag,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     annotations::annotation,
     history::{activations, images, last_activation, next_ordinal},
+    image::{has_digest, with_digest},
     stored::{
         digests::Digests,
         migration::{MigrationOutcome, MigrationRecord},
@@ -117,7 +118,7 @@ pub fn pinned_images(release: &Release, prefix: &AnnotationPrefix) -> Vec<String
     let mut pinned: Vec<_> = images(release)
         .iter()
         .map(|image| match &image.digest {
-            Some(digest) if !image.asked.contains('@') => format!("{}@{digest}", image.asked),
+            Some(digest) if !has_digest(&image.asked) => with_digest(&image.asked, digest),
             _ => image.asked.clone(),
         })
         .collect();

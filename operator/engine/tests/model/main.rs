@@ -256,7 +256,12 @@ fn the_rules_notice_an_image_that_no_release_names() {
         generation: 1,
         images: images.collect(),
         release: "none".to_owned(),
-        followed: Vec::new(),
+        followed: world
+            .deployment
+            .containers
+            .iter()
+            .map(|container| container.name.clone())
+            .collect(),
         is_active: false,
         force: false,
         reason: ApplyReason::Update,

@@ -5,6 +5,7 @@ use belay_api::Release;
 use crate::{
     history::{first_image, images, last_activation, tag, version},
     image::{ImageRef, is_tag},
+    image::{digest_of, is_digest},
     order::{has_form_of, starts_with_version, version_in_choice, version_of},
     plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
@@ -101,8 +102,8 @@ fn resolve_digest(target: &Target<'_>, fixed_tag: &str, typed: &str) -> Option<C
     let digest = if let Some((_, digest)) = known {
         digest.clone()
     } else {
-        let image: ImageRef = format!("image@{}", typed.rsplit('@').next()?).parse().ok()?;
-        image.digest()?.to_owned()
+        let digest = digest_of(typed).unwrap_or(typed);
+        is_digest(digest).then(|| digest.to_owned())?
     };
     Some(candidate(
         target,

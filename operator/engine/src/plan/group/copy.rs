@@ -10,6 +10,7 @@ use belay_api::{Release, release::ContainerImage};
 use crate::{
     annotations::ContainerName,
     history::{images, remark, tag, version},
+    image::{digest_of, is_spelled_as},
     plan::{
         Step,
         common::objects::update_release,
@@ -96,11 +97,9 @@ impl<'r> ReleaseCopy<'r> {
 /// What the copy records for a container that gets the image `own`. If the other member runs the
 /// same image, its digest is kept.
 fn copy_image(original: &Release, container: &ContainerName, own: &str) -> ContainerImage {
-    let same = images(original).iter().find(|image| {
-        image.asked == own || image.asked.split_once('@').is_some_and(|(name, _)| name == own)
-    });
-    let digest = match own.split_once('@') {
-        Some((_, digest)) => Some(digest.to_owned()),
+    let same = images(original).iter().find(|image| is_spelled_as(own, &image.asked));
+    let digest = match digest_of(own) {
+        Some(digest) => Some(digest.to_owned()),
         None => same.and_then(|same| same.digest.clone()),
     };
 

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use super::Check;
 use crate::{
     annotations::ContainerName,
-    image::ImageRef,
+    image::{ImageRef, digest_of, has_digest},
     observed::ImageAnswer,
     plan::{
         IntendedImage, StageOutcome,
@@ -55,7 +55,7 @@ pub(super) fn check(
             // original digest, so that its approval stays valid.
             Some(rebuilt) => {
                 ask_registry(target, candidate, &container, &rebuilt, findings)?;
-                image.split_once('@').map(|(_, digest)| digest.to_owned())
+                digest_of(&image).map(str::to_owned)
             }
             None => ask_registry(target, candidate, &container, &image, findings)?,
         },
@@ -63,7 +63,7 @@ pub(super) fn check(
     };
 
     // The candidate of a fixed tag has its digest already.
-    if image.contains('@') || !target.pins_digest(&container) {
+    if has_digest(&image) || !target.pins_digest(&container) {
         return Continue(CheckedImage { container, image, digest });
     }
 

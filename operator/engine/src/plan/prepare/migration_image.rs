@@ -12,7 +12,7 @@ use super::{Check, image};
 use crate::{
     annotations::LiveContainer,
     history::{has_digest_or_label, images},
-    image::ImageRef,
+    image::{ImageRef, has_digest, without_digest},
     migration::JobWrite,
     plan::{
         IntendedImage, StageOutcome,
@@ -165,9 +165,8 @@ impl JobImages<'_, '_> {
     /// registry has it, or else to the tag's current digest.
     fn pin(&self, image: &str, recorded: &[String], findings: &mut Findings) -> Check<String> {
         let Self { target, candidate, release_images, .. } = *self;
-        let recorded = recorded
-            .iter()
-            .find(|pinned| pinned.split_once('@').is_some_and(|(name, _)| name == image));
+        let recorded =
+            recorded.iter().find(|pinned| has_digest(pinned) && without_digest(pinned) == image);
         if let Some(recorded) = recorded
             && !target.is_gone(recorded)
         {

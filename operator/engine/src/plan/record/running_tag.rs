@@ -4,6 +4,7 @@ use belay_api::{annotations::ImageCheck, target::Note};
 
 use crate::{
     history::{images, is_healthy},
+    image::has_digest,
     notes::running_tag_moved,
     observed::{Fact, ImageAnswer},
     plan::{findings::Findings, source::registry, target_view::Target},
@@ -17,7 +18,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let Some(original) = &image.digest else { return };
     // `asked` is the image as Belay applied it. With a digest, it stays the same wherever its tag
     // points.
-    if target.settings.image_check != ImageCheck::Required || image.asked.contains('@') {
+    if target.settings.image_check != ImageCheck::Required || has_digest(&image.asked) {
         return;
     }
 

@@ -13,6 +13,7 @@ use crate::{
         has_failed, has_lost_availability, is_proven, is_written_by_other, open_activation,
         was_crashing,
     },
+    image::has_digest,
     plan::{
         Step,
         common::objects::{update_condition, update_release, write_digests},
@@ -54,7 +55,7 @@ fn record_digests(
     }
     let lacks_digest = |container: &&ContainerName| {
         let image = target.image_in(active, container);
-        image.is_some_and(|image| image.digest.is_none() && !image.asked.contains('@'))
+        image.is_some_and(|image| image.digest.is_none() && !has_digest(&image.asked))
     };
 
     let stored = Digests::from_release(active, &target.operator.prefix);

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use crate::{
     annotations::{ContainerName, Source},
+    image::has_digest,
     image::{ImageRef, is_digest},
     observed::{Fact, ImageAnswer},
     plan::target_view::Target,
@@ -122,7 +123,7 @@ pub(crate) fn old_build_date(target: &Target<'_>, answer: &ImageAnswer) -> Optio
 
 /// Whether the pods may run another image than the one that their tag names now.
 pub(crate) fn may_have_moved(target: &Target<'_>, container: &ContainerName) -> bool {
-    !target.asked_image_of(container).contains('@') && replaces_tag_without_version(target)
+    !has_digest(target.asked_image_of(container)) && replaces_tag_without_version(target)
 }
 
 /// The running image, pinned to each digest that a pod reports for `container`.

@@ -11,6 +11,7 @@ use belay_api::{Release, annotations::ImageCheck};
 use super::registry;
 use crate::{
     history::{created, images, is_known_to_fail, tag, version},
+    image::digest_of,
     observed::{ImageAnswer, ImageDetails},
     plan::{
         Step,
@@ -113,7 +114,7 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
 
     // Among the registry's answers, look for the tag's digest, or one that the tag has rebuilt.
     for (image, answer) in &target.observed.images {
-        let Some((_, digest)) = image.split_once('@') else { continue };
+        let Some(digest) = digest_of(image) else { continue };
         let Some(details) = answer.value().and_then(ImageAnswer::details) else { continue };
 
         let is_rebuilt =
@@ -192,7 +193,7 @@ pub(crate) fn release_to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> 
     }
 
     let image = target.last_written_image(active, images(active).first()?);
-    let (_, digest) = image.split_once('@')?;
+    let digest = digest_of(&image)?;
     // If admission has written another digest, a new apply would change nothing.
     if !target.live_image().ends_with(digest) {
         return None;

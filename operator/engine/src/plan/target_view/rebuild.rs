@@ -9,6 +9,7 @@ use belay_api::{Release, release::ContainerImage};
 
 use super::Target;
 use crate::{
+    image::{digest_of, with_digest},
     observed::{ImageAnswer, ImageDetails},
     selection::Versions,
     stored::digests::Digests,
@@ -32,15 +33,15 @@ impl Target<'_> {
     /// The image that Belay applied (`asked`), with the digest that the API server stored
     /// (`stored`), if that digest is another known index of the Release.
     fn later_index(&self, release: &Release, image: &ContainerImage) -> Option<String> {
-        let (name, asked_digest) = image.asked.split_once('@')?;
-        let (_, stored_digest) = image.stored.as_deref()?.split_once('@')?;
+        let asked_digest = digest_of(&image.asked)?;
+        let stored_digest = digest_of(image.stored.as_deref()?)?;
         if asked_digest == stored_digest {
             return None;
         }
 
         let indexes = Digests::from_release(release, &self.operator.prefix).indexes;
         let is_known = indexes.iter().any(|index| index == stored_digest);
-        is_known.then(|| format!("{name}@{stored_digest}"))
+        is_known.then(|| with_digest(&image.asked, stored_digest))
     }
 
     /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's
@@ -55,9 +56,9 @@ impl Target<'_> {
     pub(crate) fn rebuilt_image(&self, version: &str, image: &str) -> Option<String> {
         let (current, _) = self.fixed_tag_version()?;
         let index = self.polled_digest()?;
-        let (name, digest) = image.split_once('@')?;
+        let digest = digest_of(image)?;
         let is_replaced = current.tag == version && digest != index && self.is_gone(image);
-        is_replaced.then(|| format!("{name}@{index}"))
+        is_replaced.then(|| with_digest(image, index))
     }
 
     /// The fixed tag's image, pinned to this digest.

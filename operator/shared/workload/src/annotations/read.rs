@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer, WorkloadKind,
-    image::Repository,
+    image::{Repository, digest_of},
     text::{has_space_or_control, is_dns_label},
     version::{InvalidRule, Range, TagPattern, TagTemplate, VersionId},
 };
@@ -523,7 +523,7 @@ fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
     let Some(tag) = fixed_tag else { return text };
 
     // Users may write the digest alone, or after a tag or an image and `@`.
-    let digest = text.rsplit('@').next().unwrap_or_default();
+    let digest = digest_of(&text).unwrap_or(&text);
     match VersionId::pinned(tag, digest) {
         Some(version) => version.to_string(),
         None => text,
