@@ -18,7 +18,8 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::support::{
-    kubectl, polls, roll, stalled, traced, wait_for_event, wait_for_release, wait_for_target, wired,
+    kubectl, polls, release, roll, stalled, traced, wait_for_event, wait_for_release,
+    wait_for_target, wired,
 };
 
 /// The host that admission writes into images.
@@ -149,6 +150,24 @@ async fn an_image_that_admission_rewrites_is_written_once() -> Result<()> {
     bed.wait_for_healthy("web", "v1.2.0").await?;
     polls(&bed, 6).await?;
     assert_eq!(applies(), 2, "{}", plan.trace().writes());
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn an_image_that_admission_keeps_is_no_update() -> Result<()> {
+    let bed = Bed::new("kept").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let keep = |image: &str| image.replace(":1.1.0", ":1.0.0");
+    let _webhook = Webhook::for_images(bed.world.cluster, &bed.namespace, keep).await?;
+
+    bed.release("v1.1.0").await?;
+    let message = stalled(&bed, "web", StalledReason::ApplyRefused).await?;
+    assert!(message.contains("mutating admission webhook"), "{message}");
+    polls(&bed, 3).await?;
+    let kept = release(&bed, "web", "v1.1.0").await?.status.unwrap_or_default();
+    assert_eq!(kept.activations, []);
+
+    roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }
 
