@@ -257,7 +257,9 @@ impl<'a> Chart<'a> {
 
         let mut hints = Vec::new();
         for problem in &problems {
-            if unknown.contains(problem) {
+            // Whether a missing annotation is needed may depend on what the operator has applied,
+            // and on the kinds that it follows.
+            if problem.value.is_some() || unknown.contains(problem) {
                 let fix = format!("Correct that in {}", self.applier.place_of_settings());
                 hints.push(Hint { is_refused: true, ..hint(problem.to_string(), fix) });
                 continue;

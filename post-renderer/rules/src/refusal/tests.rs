@@ -403,7 +403,9 @@ fn an_image_that_the_source_has_updated_may_have_another_version() {
     Some("postgres:17")
 )]
 #[case::not_followed("Deployment web @rnage=^4 app=:4.0", None)]
-#[case::an_invalid_value("Deployment web FOLLOW @bake=soon app=:4.0", None)]
+#[case::an_invalid_value("Deployment web FOLLOW @bake=soon app=:4.0", Some("expected a duration"))]
+#[case::an_invalid_gate("Deployment web FOLLOW @approval=yes app=:4.0", Some("approval"))]
+#[case::a_new_sidecar("Deployment web @repo=acme/till stats=stats:1.0 app=:4.0", None)]
 #[case::a_kind_that_is_never_followed(
     "Deployment web FOLLOW app=:4.0; DaemonSet logs FOLLOW c=logs:1.2",
     None
