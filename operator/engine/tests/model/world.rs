@@ -456,7 +456,7 @@ impl World {
         &self.deployment.containers[0].image
     }
 
-    pub(crate) fn releases(&self) -> impl Iterator<Item = &Release> {
+    pub(crate) fn releases(&self) -> impl Iterator<Item = &Release> + Clone {
         self.observed.releases.value().unwrap().iter().map(|release| &**release)
     }
 
