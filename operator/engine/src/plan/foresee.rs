@@ -15,6 +15,7 @@ use super::{
     unchecked,
 };
 use crate::{
+    annotations::ParsedAnnotations,
     history::{first_image, name},
     image::ImageRef,
     observed::Observed,
@@ -219,6 +220,10 @@ pub fn foresee_helm_deploy(
         Ok(target) => target,
         Err(why) => return HelmForecast::Unjudged(why.to_string()),
     };
+    // The last valid settings keep the safety net up, but the upgrade may be what corrects them.
+    if let invalid @ ParsedAnnotations::Problems(_) = target.workload.parse_annotations(settings) {
+        return HelmForecast::Unjudged(invalid.to_string());
+    }
     if target.settings.mode == Mode::Observe {
         let why = target.why_read_only().unwrap_or_else(|| "its mode is `observe`".to_owned());
         return HelmForecast::Unjudged(why);

@@ -5,7 +5,7 @@ use belay_api::{
     NamedValue as _,
     target::{Note, StalledReason},
 };
-use belay_suite::operator::{Bed, condition};
+use belay_suite::operator::{Bed, Wiring, condition};
 use belay_testkit::{
     fault::{Calls, FaultPlan, PatchKind, Verb},
     webhook::Webhook,
