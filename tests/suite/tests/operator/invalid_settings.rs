@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use belay_api::target::StalledReason;
-use belay_suite::operator::{Bed, REPO, Wiring};
+use belay_suite::operator::{Bed, Wiring};
 use belay_testkit::objects::Workload;
 
 use crate::support::{kubectl, live, polls, roll, stalled, wait_for_release};
@@ -42,8 +42,8 @@ async fn exhaustive_the_undo_of_a_restart_keeps_the_settings_that_kubectl_has_se
     kubectl(&bed, &["rollout", "restart", "deployment/web"]).await?;
     kubectl(&bed, &["rollout", "status", "deployment/web"]).await?;
 
-    let repo = format!("belay.dev/repo={REPO}");
-    kubectl(&bed, &["annotate", "deployment/web", &repo, "belay.dev/bake=1s"]).await?;
+    kubectl(&bed, &["annotate", "deployment/web", "belay.dev/repo=acme/web", "belay.dev/bake=1s"])
+        .await?;
     let operator = bed.operator()?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
     polls(&bed, 2).await?;
