@@ -353,7 +353,7 @@ fn a_late_member_that_fails_does_not_pull_the_others_below_their_last_version() 
     group.work(200).unwrap();
     assert!(
         condition(&group.members[WEB], "Ready").starts_with(
-            "Progressing: jobs of the group shop runs v1.0.0, not v1.1.0: the registry does not have"
+            "Stalled: jobs of the group shop runs v1.0.0, not v1.1.0: the registry does not have"
         ),
         "{}",
         condition(&group.members[WEB], "Ready")
@@ -419,7 +419,7 @@ fn a_member_that_helm_moved_ahead_shows_and_the_others_follow() {
     group.members[JOBS].write_image("helm", &image("1.1.0"));
     group.work(200).unwrap();
     let status = condition(&group.members[WEB], "Ready");
-    assert_eq!(status, "Progressing: jobs of the group shop runs 1.1.0, not v1.0.0");
+    assert_eq!(status, "Stalled: jobs of the group shop runs 1.1.0, not v1.0.0");
     group.publish("1.1.0");
     group.work(200).unwrap();
     assert_eq!((group.versions(), &*ready(&group.members[WEB])), (vec!["1.1.0"; 3], "Ready"));

@@ -116,7 +116,7 @@ fn the_pause_mode_may_change_in_mid_rollout() {
 #[case::mode_none(|case: &mut Case| case.annotate(AnnotationKey::Pause, "none"))]
 #[case::unnamed(|case: &mut Case| case.strip(AnnotationKey::ScaledObject))]
 #[case::named_otherwise(|case: &mut Case| case.annotate(AnnotationKey::ScaledObject, "other"))]
-#[case::bad_configuration(|case: &mut Case| case.annotate(AnnotationKey::Bake, "soon"))]
+#[case::bad_configuration(|case: &mut Case| case.annotate(AnnotationKey::Mode, "soon"))]
 #[case::paused(|case: &mut Case| {
     case.workload().rollout.paused = true;
     case.changed();
