@@ -119,7 +119,7 @@ impl Namespace {
 #[test]
 fn a_group_goes_back_together_whichever_member_has_the_typo() {
     for index in 0..3 {
-        let mut group = Namespace { is_crashing: true, ..Namespace::with(|_| {}) };
+        let mut group = Namespace::with(|_| {});
         group.members[1].crashing.insert(image("1.1.0"));
         group.publish("1.1.0");
         group.work(0).unwrap();

@@ -18,11 +18,8 @@ fn next_command(member: &World) -> String {
     find(&member.target().unwrap().status.conditions, "NextCommand").unwrap().message.clone()
 }
 
-#[rstest]
-#[case::a_hotfix("1.0.0-hotfix")]
-#[case::an_unpublished_patch("1.0.2")]
-#[case::a_ticket("SHOP-2041")]
-fn a_hotfix_on_one_member_stalls_the_group_until_its_command_is_run(#[case] hotfix: &str) {
+/// A person has put this tag on the second member, and has just resumed it.
+fn after_hotfix(hotfix: &str) -> Namespace {
     let mut group = Namespace::with(|_| {});
     group.publish("1.0.1");
     group.work(HOUR).unwrap();
@@ -30,6 +27,21 @@ fn a_hotfix_on_one_member_stalls_the_group_until_its_command_is_run(#[case] hotf
     group.members[1].write_image("kubectl-set", &image(hotfix));
     group.work(HOUR).unwrap();
     group.members[1].adopt();
+    group
+}
+
+#[rstest]
+fn a_member_with_a_stall_of_its_own_reports_alone(
+    #[values("1.0.0-hotfix", "SHOP-2041")] tag: &str,
+) {
+    let mut group = after_hotfix(tag);
+    group.work(HOUR).unwrap();
+    assert_eq!(stalls(&group), [None, Some("CannotCompare"), None]);
+}
+
+#[test]
+fn a_hotfix_on_one_member_stalls_the_group_until_its_command_is_run() {
+    let mut group = after_hotfix("1.0.2");
     group.work(50).unwrap();
     assert_eq!(stalls(&group)[0], None);
 
