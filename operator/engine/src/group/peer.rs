@@ -152,7 +152,8 @@ impl Peer {
     /// Whether it rolls out, bakes, goes back, or awaits its turn.
     fn is_busy(&self, active: Option<&Release>) -> bool {
         let Some(status) = &self.status else { return true };
-        // A split itself shows as `Rolling`, so the workload and the Release must tell of a rollout.
+        // A split itself shows as `Rolling`, so the workload and the Release must tell of a
+        // rollout.
         let has_progress = find_true(&status.conditions, "Progressing")
             .is_some_and(|progress| progress.reason != ProgressingReason::Rolling.as_str());
         let retries_write = status

@@ -1,8 +1,8 @@
 //! Checks that this operator may act on the workload at all.
 //!
 //! It may not if a fact is unknown or an object unreadable, if the annotations are invalid and no
-//! earlier ones can stand in, if they were replaced by accident, as by `kubectl rollout undo`, or if
-//! another operator or workload has the same target.
+//! earlier ones can stand in, if they were replaced by accident, as by `kubectl rollout undo`, or
+//! if another operator or workload has the same target.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 

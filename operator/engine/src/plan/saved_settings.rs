@@ -150,9 +150,9 @@ impl<'a> SavedSettings<'a> {
         has_lost_restart || self.new_undo().is_some()
     }
 
-    /// The settings that only the pod template has, and that the workload has never had. Belay reads
-    /// none there, so an update might be one that they forbid. A setting that a person has removed
-    /// from the workload stays on the pods until the next upgrade, and does not count.
+    /// The settings that only the pod template has, and that the workload has never had. Belay
+    /// reads none there, so an update might be one that they forbid. A setting that a person has
+    /// removed from the workload stays on the pods until the next upgrade, and does not count.
     pub(super) fn never_copied(&self) -> Vec<(String, &'a str)> {
         // `belay` has copied all that the pod template had when it left one of these.
         let has_seen_belay = [AnnotationKey::Piped, AnnotationKey::HelmUpgrade]
@@ -176,8 +176,8 @@ impl<'a> SavedSettings<'a> {
         !saved.only_on_release && self.annotation(AnnotationKey::Held) != Some(&saved.text)
     }
 
-    /// Whether it was `kubectl apply` that has replaced the workload's copy with that of an exported
-    /// file, or has removed it together with that one.
+    /// Whether it was `kubectl apply` that has replaced the workload's copy with that of an
+    /// exported file, or has removed it together with that one.
     fn is_copy_lost_to_apply(&self, saved: &SettingsCopy) -> bool {
         if saved.uid != self.workload.uid || self.new_undo().is_some() {
             return false;

@@ -65,8 +65,8 @@ impl Namespace {
         Ok(())
     }
 
-    /// Checks that a typo leaves the operator nothing undone but updates: once it is idle, correcting
-    /// the typo must not bring a rollback or a repair.
+    /// Checks that a typo leaves the operator nothing undone but updates: once it is idle,
+    /// correcting the typo must not bring a rollback or a repair.
     pub(crate) fn check_safety_net(&mut self, index: usize) -> Result<(), String> {
         let member = &self.members[index];
         let Some(name) = member.typo().filter(|name| !["mode", "on-failure"].contains(name)) else {

@@ -390,8 +390,8 @@ impl Sequence {
         self.maybe_trouble(30)
     }
 
-    /// In one of `odds` calls, a setting is invalid for a while. A version that fails meanwhile must
-    /// be rolled back as ever, unless the typo is in `on-failure` or `mode`.
+    /// In one of `odds` calls, a setting is invalid for a while. A version that fails meanwhile
+    /// must be rolled back as ever, unless the typo is in `on-failure` or `mode`.
     fn maybe_mistype(&mut self, odds: usize) -> Result<(), String> {
         if self.trouble.is_none() || self.typos.roll(odds) != 0 {
             return Ok(());

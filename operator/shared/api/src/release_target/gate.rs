@@ -4,7 +4,8 @@
 //! table, so a new gate needs only one row here. A row has the [`UpdateStep`] at which the gate
 //! stops a candidate, how much [`Attention`] a person should pay, what the rest of a group does
 //! meanwhile, what opens the gate, and the words for a version that is there. The list after `=>`
-//! holds the next steps that Belay suggests, and the doc comment is the description that users read.
+//! holds the next steps that Belay suggests, and the doc comment is the description that users
+//! read.
 
 use self::{
     Attention::{Ignored, Mentioned, Needed, Quiet, Requested, Shown},
