@@ -16,11 +16,11 @@ use belay_workload::{
 };
 use serde_json::Value;
 
+pub use super::chart_index::Workloads;
 use super::{
-    Applier,
+    Applier, ObjectName,
     history::PreviousObject,
     hooks, jobs,
-    kept::KeptImage,
     object::{items, kind_and_name, namespace_or, set_field},
     parse_image, tag_of,
 };
@@ -120,9 +120,8 @@ impl ChartWorkload {
         Self::from_object(&object, &previous.record().namespace, prefix)
     }
 
-    /// Whether the kept image belongs to one of its containers.
-    pub(crate) fn has_kept_image(&self, image: &KeptImage) -> bool {
-        self.kind == image.kind && self.namespace == image.namespace && self.name == image.name
+    pub fn object_name(&self) -> ObjectName<'_> {
+        ObjectName { kind: &self.kind, namespace: &self.namespace, name: &self.name }
     }
 
     pub fn setting(&self, key: AnnotationKey) -> Option<&str> {
@@ -281,7 +280,7 @@ impl fmt::Display for ChartWorkload {
 /// The workloads of one Helm release.
 #[derive(Debug, Clone, Copy)]
 pub struct Chart<'a> {
-    pub workloads: &'a [ChartWorkload],
+    pub workloads: &'a Workloads,
     pub prefix: &'a AnnotationPrefix,
     /// The name of the Helm release, which serves as the name of a new group.
     pub release: Option<&'a str>,
@@ -291,13 +290,17 @@ pub struct Chart<'a> {
 impl<'a> Chart<'a> {
     /// The template of the migration that runs before the updates of a workload or its group.
     pub fn migration(self, workload: &'a ChartWorkload) -> Option<&'a str> {
-        self.members(workload).find_map(|member| member.setting(AnnotationKey::Before))
+        self.workloads
+            .deciding_migration(workload)
+            .find_map(|member| member.setting(AnnotationKey::Before))
     }
 
     /// Whether a workload or its group says that its updates need not run the chart's hooks.
     pub(crate) fn skips_hooks(self, workload: &'a ChartWorkload) -> bool {
         let skip = Some(Hooks::Skip.as_str());
-        self.members(workload).any(|member| member.setting(AnnotationKey::Hooks) == skip)
+        self.workloads
+            .deciding_migration(workload)
+            .any(|member| member.setting(AnnotationKey::Hooks) == skip)
     }
 
     /// A workload, and then the other members of its group.
@@ -305,16 +308,13 @@ impl<'a> Chart<'a> {
         self,
         workload: &'a ChartWorkload,
     ) -> impl Iterator<Item = &'a ChartWorkload> {
-        let others = self.workloads.iter().filter(move |other| {
-            other.runs == Runs::Always
-                && workload.is_in_group_with(other)
-                && !workload.is_same_object(other)
-        });
+        let others =
+            self.workloads.members(workload).filter(|other| !workload.is_same_object(other));
         [workload].into_iter().chain(others)
     }
 
     pub(crate) fn upgrade_hooks(self) -> impl Iterator<Item = &'a ChartWorkload> {
-        self.workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades)
+        self.workloads.jobs().filter(|hook| hook.runs == Runs::AtUpgrades)
     }
 
     /// Formats an annotation as a line of a values file, between backticks.
@@ -366,10 +366,10 @@ pub(crate) mod tests {
     /// containers as `NAME=IMAGE`, and an argument of the first container as `--image=IMAGE`.
     /// `FOLLOW` stands for settings that follow `r.example/till`, and an image that starts with `:`
     /// is a tag of that repository.
-    pub(crate) fn workloads(chart: &str) -> Vec<ChartWorkload> {
+    pub(crate) fn workloads(chart: &str) -> Workloads {
         let chart = chart.replace("FOLLOW", "@repo=oci://r.example/till @range=^4");
         let chart = chart.replace("=:", "=r.example/till:");
-        chart.split("; ").map(workload).collect()
+        chart.split("; ").map(workload).collect::<Vec<_>>().into()
     }
 
     fn workload(text: &str) -> ChartWorkload {

@@ -12,12 +12,12 @@ use belay_workload::{
 use serde_json::Value;
 
 use super::{
-    Applier, FetchError, FieldDecision, FieldVerdict,
+    Applier, FetchError, FieldDecision, FieldVerdict, ObjectName,
     chart_tag::ChartTag,
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
-    kept::{KeptImage, compare, find_image_to_copy, is_higher, without_needless_digest},
+    kept::{KeptImage, KeptIndex, compare, is_higher, without_needless_digest},
     object::{items, kind_and_name},
     parse_image, tag_of,
 };
@@ -97,7 +97,7 @@ pub struct HookOrJob<'a> {
     /// The object in the deployed revision, and then in a failed one after it.
     pub revisions: &'a [PreviousObject<'a>],
     /// The live images that the chart's workloads keep.
-    pub kept: &'a [KeptImage],
+    pub kept: &'a KeptIndex<'a>,
     /// Whether a hook may delete the live object before Helm applies this one.
     pub may_be_deleted: bool,
     pub applier: Applier,
@@ -109,7 +109,7 @@ impl<'a> HookOrJob<'a> {
     /// image than the chart's.
     pub fn needs_decision(self) -> bool {
         images(self.object).iter().any(|image| {
-            find_image_to_copy(image.image, self.namespace, self.kept).is_some()
+            self.kept.replaces(image.image)
                 || (is_immutable(self.object) && self.may_have_had_another_image(image))
         })
     }
@@ -156,7 +156,7 @@ impl<'a> HookOrJob<'a> {
         let to_copy = if self.has_own_verdict(container) {
             None
         } else {
-            find_image_to_copy(image, self.namespace, self.kept)
+            self.kept.image_to_copy(image, self.namespace)
         };
 
         match live {
@@ -189,12 +189,8 @@ impl<'a> HookOrJob<'a> {
     /// Whether the container keeps a live image of its own, as in a CronJob that Belay follows.
     fn has_own_verdict(self, container: &str) -> bool {
         let (kind, name) = kind_and_name(self.object);
-        self.kept.iter().any(|kept| {
-            kept.kind == kind
-                && kept.namespace == self.namespace
-                && kept.name == name
-                && kept.container == container
-        })
+        let own = self.kept.of_workload(ObjectName { kind, namespace: self.namespace, name });
+        own.iter().any(|kept| kept.container == container)
     }
 
     /// Keeps the image of an existing Job, because a Job's template is immutable.
@@ -209,7 +205,7 @@ impl<'a> HookOrJob<'a> {
         live: &'a str,
     ) -> Option<JobChoice<'a>> {
         let reason = "the Job exists, and its template cannot change".to_owned();
-        let to_copy = find_image_to_copy(image, self.namespace, self.kept);
+        let to_copy = self.kept.image_to_copy(image, self.namespace);
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         if let Some(to_copy) = to_copy
             && to_copy.has_passed_chart()
@@ -302,8 +298,7 @@ impl<'a> HookOrJob<'a> {
             return JobChoice::pass(reason, Some(warning));
         }
 
-        if let Some(other) = self.kept.iter().find(|kept| kept.chart == image && kept.live != *live)
-        {
+        if let Some(other) = self.kept.differing_from(to_copy) {
             let other = format!("{} runs {}", other.workload_name(), other.live);
             let reason = format!("as {workload}; warning: {other}");
             return JobChoice::preserve(live, reason, Some(format!("gets {live}, but {other}")));
@@ -499,7 +494,7 @@ mod tests {
             object: &rendered,
             namespace: "shop",
             revisions,
-            kept: &kept,
+            kept: &KeptIndex::new(&kept),
             may_be_deleted: false,
         };
         assert!(job.needs_decision());
@@ -540,7 +535,7 @@ mod tests {
                 object,
                 namespace: "shop",
                 revisions,
-                kept,
+                kept: &KeptIndex::new(kept),
                 may_be_deleted: false,
                 applier: Applier::Helm,
             }

@@ -4,7 +4,7 @@
 //! new container or group member for which the chart renders the same image must not start on the
 //! chart's old version.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use belay_api::shell::quote;
 use belay_workload::{
@@ -15,10 +15,11 @@ use belay_workload::{
     order::Order,
 };
 
+pub use super::kept_index::KeptIndex;
 pub use super::versions::{compare, is_higher};
 pub(crate) use super::versions::{has_version, rank, without_needless_digest};
 use super::{
-    Applier, ImageDecision, ImageQuestion, ImageVerdict, Settings, chart_tag::ChartTag,
+    Applier, ImageDecision, ImageQuestion, ImageVerdict, ObjectName, Settings, chart_tag::ChartTag,
     history::ChartChange, parse_image, tag_of,
 };
 
@@ -49,6 +50,10 @@ pub struct KeptImage {
 }
 
 impl KeptImage {
+    pub fn object_name(&self) -> ObjectName<'_> {
+        ObjectName { kind: &self.kind, namespace: &self.namespace, name: &self.name }
+    }
+
     /// Formats the name of its workload, such as `Deployment shop/web`.
     pub fn workload_name(&self) -> String {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
@@ -216,30 +221,26 @@ impl KeptImage {
         )
     }
 
-    /// Whether one step, such as an approval, takes both images to the chart's version.
-    pub(crate) fn moves_with(&self, other: &Self) -> bool {
-        let is_same_workload = self.kind == other.kind && self.name == other.name;
-        let is_same_group = self.group.is_some() && self.group == other.group;
-        self.namespace == other.namespace
-            && (is_same_workload || is_same_group)
-            && tag_of(&self.chart) == tag_of(&other.chart)
-            && tag_of(&self.live) == tag_of(&other.live)
+    /// One step, such as an approval, takes all images with the same `Step` to the chart's version.
+    pub(crate) fn step(&self) -> Step<'_> {
+        Step {
+            namespace: &self.namespace,
+            group: self.group.as_deref(),
+            workload: self.group.is_none().then(|| self.object_name()),
+            from: tag_of(&self.live),
+            to: tag_of(&self.chart),
+        }
     }
 }
 
-/// Among the workloads for which the chart renders `image`, returns the one whose live image hooks,
-/// Jobs and new group members get. Workloads in the same namespace are preferred. Among those the
-/// lowest version wins, so that a Job is never newer than a workload's code.
-pub fn find_image_to_copy<'k>(
-    image: &str,
-    namespace: &str,
-    kept: impl IntoIterator<Item = &'k KeptImage>,
-) -> Option<&'k KeptImage> {
-    let candidates = kept.into_iter().filter(|kept| kept.chart == image);
-    candidates.min_by(|left, right| {
-        let by_namespace = (left.namespace != namespace).cmp(&(right.namespace != namespace));
-        by_namespace.then(rank(&left.order, &left.live).total_cmp(&rank(&right.order, &right.live)))
-    })
+/// The move of a group, or of a workload outside a group, from one tag to another.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Step<'k> {
+    namespace: &'k str,
+    group: Option<&'k str>,
+    workload: Option<ObjectName<'k>>,
+    from: Option<String>,
+    to: Option<String>,
 }
 
 /// Decides the image of a group's member that Belay has not updated yet, and that would otherwise
@@ -377,22 +378,23 @@ fn job_name(cron_job: &str, image: &str) -> String {
 /// Lets a workload without pods take what is known about a tag from another one that has the same
 /// images, or is in its group.
 pub fn share_between_workloads(kept: &mut [KeptImage]) {
-    let tried: Vec<_> =
-        kept.iter().filter(|image| image.chart_tag != ChartTag::Untried).cloned().collect();
-    for image in kept.iter_mut().filter(|image| image.chart_tag == ChartTag::Untried) {
-        let same = tried.iter().find(|other| {
-            let is_in_group = image.group.is_some()
-                && image.group == other.group
-                && image.namespace == other.namespace;
-            let has_same_images = image.chart == other.chart && image.live == other.live;
-            has_same_images
-                || (is_in_group
-                    && has_same_repository(&image.chart, &image.live)
-                    && tag_of(&image.chart) == tag_of(&other.chart)
-                    && tag_of(&image.live) == tag_of(&other.live))
-        });
-        if let Some(same) = same {
-            image.chart_tag = same.chart_tag;
+    let mut by_images = BTreeMap::new();
+    let mut by_step = BTreeMap::new();
+    for image in kept.iter().filter(|image| image.chart_tag != ChartTag::Untried) {
+        by_images.entry((&image.chart, &image.live)).or_insert(image.chart_tag);
+        by_step.entry(image.step()).or_insert(image.chart_tag);
+    }
+
+    let shared = kept.iter().map(|image| {
+        let is_in_group = image.group.is_some() && has_same_repository(&image.chart, &image.live);
+        let of_group = if is_in_group { by_step.get(&image.step()) } else { None };
+        by_images.get(&(&image.chart, &image.live)).or(of_group).copied()
+    });
+    let shared: Vec<_> = shared.collect();
+
+    for (image, shared) in kept.iter_mut().zip(shared) {
+        if image.chart_tag == ChartTag::Untried {
+            image.chart_tag = shared.unwrap_or_default();
         }
     }
 }
@@ -537,6 +539,9 @@ mod tests {
             live: format!("web:{tag}"),
             ..KeptImage::default()
         });
-        assert_eq!(find_image_to_copy("web:1.0.0", namespace, &kept).unwrap().live, expected);
+        assert_eq!(
+            KeptIndex::new(&kept).image_to_copy("web:1.0.0", namespace).unwrap().live,
+            expected
+        );
     }
 }

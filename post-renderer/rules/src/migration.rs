@@ -82,7 +82,7 @@ impl ChartWorkload {
         self.runs == Runs::Always && self.setting(AnnotationKey::Repo).is_some()
     }
 
-    fn group_key(&self) -> Option<(&str, &str)> {
+    pub(crate) fn group_key(&self) -> Option<(&str, &str)> {
         Some((&self.namespace, self.setting(AnnotationKey::Group)?))
     }
 }
@@ -90,23 +90,17 @@ impl ChartWorkload {
 impl<'a> Chart<'a> {
     /// Who runs the migration of a workload or its group, if a setting says so.
     pub fn migrator(self, workload: &'a ChartWorkload) -> Option<Migrator> {
-        let members = self.members(workload);
+        let members = self.workloads.deciding_migration(workload);
         members.filter_map(|member| Migrator::from_annotations(|key| member.setting(key))).min()
     }
 
     /// Returns each annotated workload, with what the chart runs with its image or its group's.
     pub fn find_for_each(self) -> Vec<(&'a ChartWorkload, Found)> {
-        let jobs: Vec<_> = self
-            .workloads
-            .iter()
-            .filter(|job| ChartWorkload::found_in(job) != Found::Nothing)
-            .collect();
-
         let mut all = Vec::new();
         let mut of_groups = BTreeMap::<_, Found>::new();
         for workload in self.workloads.iter().filter(|workload| workload.is_annotated()) {
-            let own = jobs.iter().filter(|job| workload.shares_image_with(job));
-            let found = own.map(|job| ChartWorkload::found_in(job)).max().unwrap_or_default();
+            let own = self.workloads.jobs().filter(|job| workload.shares_image_with(job));
+            let found = own.map(ChartWorkload::found_in).max().unwrap_or_default();
             if let Some(group) = workload.group_key() {
                 let of_group = of_groups.entry(group).or_default();
                 *of_group = found.max(*of_group);
@@ -124,12 +118,9 @@ impl<'a> Chart<'a> {
 
     /// The hooks and Jobs of this certainty that run the image of a workload or its group.
     fn find_jobs(self, workload: &'a ChartWorkload, found: Found) -> Vec<&'a ChartWorkload> {
-        let jobs = self.workloads.iter().filter(|job| ChartWorkload::found_in(job) == found);
-        jobs.filter(|job| {
-            let mut updated = self.members(workload).filter(|member| !member.followed().is_empty());
-            updated.any(|member| member.shares_image_with(job))
-        })
-        .collect()
+        let mut jobs = self.workloads.jobs_of(workload);
+        jobs.retain(|job| ChartWorkload::found_in(job) == found);
+        jobs
     }
 
     /// The hooks and Jobs that Belay's updates would skip. There are none if the workload or its

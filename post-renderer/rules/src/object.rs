@@ -26,7 +26,7 @@ pub(crate) fn namespace_or<'a>(object: &'a Value, default: &'a str) -> &'a str {
 }
 
 /// An object as messages name it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectName<'a> {
     pub kind: &'a str,
     /// Empty for a cluster-scoped kind, or if an offline run does not know it.

@@ -4,6 +4,8 @@
 //! and it may not understand the data that the newer one has written. So this takes the last version
 //! that has worked and is not blocked. An outage says nothing against a version.
 
+use std::collections::BTreeSet;
+
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Open, Release,
     annotations::AnnotationKey,
@@ -20,11 +22,11 @@ use belay_workload::{
 use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
-/// those of its target, and `of_group` those of the other members of its group.
+/// those of its target, and `failed_in_group` the [failed versions](failed_versions) of its group.
 pub fn decide(
     question: &ImageQuestion<'_>,
     releases: &[Release],
-    of_group: &[&Release],
+    failed_in_group: &BTreeSet<&str>,
     order: &Order,
     prefix: &AnnotationPrefix,
 ) -> Option<ImageVerdict> {
@@ -37,12 +39,9 @@ pub fn decide(
     let last = *by_start.last()?;
 
     let good = by_start.into_iter().rfind(|release| {
-        let mut same_version = of_group.iter().filter(|other| tag(other) == tag(release));
         let has_worked = has_verdict(release, Verdict::Healthy)
             || (std::ptr::eq(*release, last) && is_update_in_its_bake(release));
-        has_worked
-            && !has_failed(release, prefix)
-            && !same_version.any(|other| has_failed(other, prefix))
+        has_worked && !has_failed(release, prefix) && !failed_in_group.contains(tag(release))
     })?;
 
     // `asked` is the image as the operator applied it, before admission control could change it.
@@ -51,6 +50,14 @@ pub fn decide(
 
     let decision = ImageDecision::Preserve { image: image.clone() };
     Some(ImageVerdict::new(question, decision, "it ran before the workload was deleted"))
+}
+
+/// The versions among these Releases that must not return.
+pub fn failed_versions<'r>(
+    releases: &'r [Release],
+    prefix: &AnnotationPrefix,
+) -> impl Iterator<Item = &'r str> {
+    releases.iter().filter(|release| has_failed(release, prefix)).map(tag)
 }
 
 /// Whether `image` is a higher version of the chart's, in the same repository and variant.
@@ -149,7 +156,7 @@ mod tests {
         let verdict = decide(
             &ImageQuestion::of_till("till:4.1.0"),
             &releases,
-            &[],
+            &BTreeSet::new(),
             &Order::default(),
             &AnnotationPrefix::default(),
         );
@@ -170,13 +177,13 @@ mod tests {
         #[case] is_started: bool,
     ) {
         let releases = [release("till:4.2.0", 30, "Healthy")];
-        let of_member = release(image, 30, state);
+        let of_member = [release(image, 30, state)];
 
         let prefix = AnnotationPrefix::default();
         let verdict = decide(
             &ImageQuestion::of_till("till:4.1.0"),
             &releases,
-            &[&of_member],
+            &failed_versions(&of_member, &prefix).collect(),
             &Order::default(),
             &prefix,
         );

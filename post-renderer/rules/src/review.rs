@@ -31,7 +31,7 @@ use self::{application::Application, skew::Advice};
 use super::{
     Applier,
     chart::{Chart, ChartWorkload, Runs},
-    kept::KeptImage,
+    kept::{KeptImage, KeptIndex},
     parse_image,
     refusal::Refusal,
 };
@@ -158,20 +158,27 @@ impl<'a> Chart<'a> {
         let earlier_hints = if hints.is_empty() {
             Vec::new()
         } else {
-            Chart { workloads: &earlier(), ..self }.find_hints()
+            Chart { workloads: &earlier().into(), ..self }.find_hints()
         };
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
         hints.sort_by_key(|hint| hint.topic);
 
         let mut messages = Vec::new();
-        let mut overridden = BTreeSet::new();
+        let mut with_override = BTreeSet::new();
         for Override { image, warning, is_harmful, .. } in overrides {
-            let application =
-                applications.iter().find(|application| application.workload_of(image).is_some());
-            overridden.extend(application.map(|application| application.main_workload.to_string()));
+            with_override.insert(image.object_name());
             messages.push(Advice { is_harmful, sentence: warning });
         }
+        let overridden = applications.iter().filter(|application| {
+            application
+                .parts
+                .iter()
+                .any(|part| with_override.contains(&part.workload.object_name()))
+        });
+        let overridden: BTreeSet<_> =
+            overridden.map(|application| application.main_workload.to_string()).collect();
 
+        let kept = &KeptIndex::new(kept);
         let mut skews: BTreeMap<_, _> = applications
             .iter()
             .filter_map(|found| {
@@ -281,7 +288,7 @@ impl<'a> Chart<'a> {
     /// For each source, the followed image that is most likely built from it.
     fn source_images(self) -> BTreeMap<&'a str, ImageRef> {
         let mut source_images = BTreeMap::new();
-        for workload in self.workloads {
+        for workload in self.workloads.iter() {
             let Some(repo) = workload.setting(AnnotationKey::Repo) else { continue };
             let Some(image) = followed_image(workload) else { continue };
             let choice = workload.container_choice();
@@ -530,7 +537,7 @@ mod tests {
         assert!(advice.iter().all(|advice| !advice.is_harmful), "{advice:#?}");
         assert!(advice.iter().all(|advice| !advice.sentence.contains("?.")), "{advice:#?}");
         let earlier = chart.replace("4.0", "3.9").replace("hook schema", "hook schema-39");
-        assert_eq!(review.build_advice(&[], Vec::new(), || workloads(&earlier)), []);
+        assert_eq!(review.build_advice(&[], Vec::new(), || workloads(&earlier).to_vec()), []);
     }
 
     /// Adds the annotations of a message to the workloads that it names.
@@ -573,7 +580,7 @@ mod tests {
         2
     )]
     fn following_one_message_fixes_every_setting(#[case] chart: &str, #[case] followed: usize) {
-        let mut workloads = workloads(chart);
+        let workloads = workloads(chart);
         let prefix = AnnotationPrefix::default();
         let chart = Chart {
             workloads: &workloads,
@@ -584,7 +591,9 @@ mod tests {
         let messages = chart.build_advice(&[], Vec::new(), Vec::new);
         let (advice, worse) = messages.split_last().unwrap();
 
-        paste(&advice.sentence, &mut workloads);
+        let mut pasted = workloads.to_vec();
+        paste(&advice.sentence, &mut pasted);
+        let workloads = pasted.into();
 
         let hints = Chart {
             workloads: &workloads,

@@ -34,7 +34,7 @@ enum OnConflict {
 }
 
 /// Identifies an object of any kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ObjectRef<'o> {
     pub(crate) api_version: &'o str,
     pub(crate) kind: &'o str,

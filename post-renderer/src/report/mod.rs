@@ -207,9 +207,8 @@ impl Report {
     /// Adds warnings of a harm, each only once. People see them, and `--strict` refuses the run.
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
         for warning in warnings {
-            if !self.problems.warnings.contains(&warning) {
-                self.notes.push(warning.clone());
-                self.problems.warnings.push(warning);
+            if self.problems.add(Level::Warning, &warning) {
+                self.notes.push(warning);
             }
         }
     }
@@ -217,9 +216,8 @@ impl Report {
     /// Adds notes that people must see, but that report no harm by this run.
     pub fn hint(&mut self, hints: impl IntoIterator<Item = String>) {
         for hint in hints {
-            if !self.problems.hints.contains(&hint) {
-                self.notes.push(hint.clone());
-                self.problems.hints.push(hint);
+            if self.problems.add(Level::Hint, &hint) {
+                self.notes.push(hint);
             }
         }
     }

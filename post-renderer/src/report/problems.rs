@@ -1,5 +1,7 @@
 //! What a person must see of a run: one problem on each line, marked, and the worst first.
 
+use std::collections::BTreeMap;
+
 use belay_render_rules::one_line;
 
 /// How bad a line is, with the worst first.
@@ -31,6 +33,8 @@ pub struct Problems {
     /// They report a harm, so `--strict` refuses them.
     pub warnings: Vec<String>,
     pub hints: Vec<String>,
+    /// The level of each one that is also a note, or the worse one if a text is both.
+    levels: BTreeMap<String, Level>,
 }
 
 impl Problems {
@@ -39,13 +43,19 @@ impl Problems {
         warnings.chain(self.hints.iter().map(|hint| Level::Hint.mark(hint))).collect()
     }
 
-    pub(super) fn level_of(&self, note: &String) -> Level {
-        if self.warnings.contains(note) {
-            Level::Warning
-        } else if self.hints.contains(note) {
-            Level::Hint
-        } else {
-            Level::Note
+    /// Returns whether the problem is new.
+    pub(super) fn add(&mut self, level: Level, text: &str) -> bool {
+        if self.level_of(text) <= level {
+            return false;
         }
+
+        self.levels.insert(text.to_owned(), level);
+        let list = if level == Level::Warning { &mut self.warnings } else { &mut self.hints };
+        list.push(text.to_owned());
+        true
+    }
+
+    pub(super) fn level_of(&self, note: &str) -> Level {
+        self.levels.get(note).copied().unwrap_or(Level::Note)
     }
 }

@@ -80,7 +80,7 @@ impl Chart<'_> {
     }
 
     fn refuse_hooks_of(self, image: &KeptImage, settings: &Settings) -> Option<Refusal> {
-        let workload = self.workloads.iter().find(|workload| workload.has_kept_image(image))?;
+        let workload = self.workloads.find(image.object_name())?;
         let hook = self.upgrade_hooks().find(|hook| hook.runs_a_version_of(&image.chart))?;
         let Downgrade { chart, running, .. } =
             Downgrade::find(&image.chart, &image.live, &image.order)?;

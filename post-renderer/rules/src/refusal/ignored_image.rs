@@ -4,6 +4,8 @@
 //! that only records what has run asks for nothing. `kubectl release values` writes such tags, and
 //! the operator may have moved on or rolled back before Helm gets them.
 
+use std::collections::BTreeSet;
+
 use belay_api::shell::quote;
 use belay_workload::image::{ImageRef, has_same_repository, is_satisfied_by, is_tag_pinned_as};
 
@@ -41,17 +43,16 @@ impl Chart<'_> {
         unapproved: impl Fn(&KeptImage) -> &'u [String],
         settings: &Settings,
     ) -> Vec<Refusal> {
-        let mut refused: Vec<&KeptImage> = Vec::new();
+        let mut refused = BTreeSet::new();
         let mut refusals = Vec::new();
         for image in kept {
             let Some(request) = find_request(image) else { continue };
-            if refused.iter().any(|earlier| image.moves_with(earlier)) {
+            if !refused.insert(image.step()) {
                 continue;
             }
 
             let how_to_run = self.how_to_run(image, unapproved(image), settings);
             refusals.push(describe(image, request, &how_to_run, settings));
-            refused.push(image);
         }
         refusals
     }

@@ -3,6 +3,8 @@
 //! Only the operator runs that migration. So a version that needs both the migration and a new value
 //! takes two steps: Helm brings the value, and then the operator brings the version.
 
+use std::collections::BTreeSet;
+
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, shell::quote};
 use belay_workload::{
     annotations::Source, image::identifies, order::Order, release::images,
@@ -117,24 +119,21 @@ impl<'a> Chart<'a> {
         settings: &Settings,
     ) -> Vec<Refusal> {
         // The members of a group share one migration, whose result only one member's Release has.
-        let mut decided: Vec<&ChartWorkload> = versions
+        let unit = |workload: &'a ChartWorkload| workload.group_key().ok_or(workload.object_name());
+        let mut decided: BTreeSet<_> = versions
             .iter()
             .filter(|version| version.has_been_migrated(self.prefix))
-            .map(|version| version.workload)
+            .map(|version| unit(version.workload))
             .collect();
 
         let mut refusals = Vec::new();
         for version in versions {
             let workload = version.workload;
             let Some(cron_job) = self.skipped_migration(version, settings) else { continue };
-            let is_decided = decided
-                .iter()
-                .any(|other| other.is_same_object(workload) || other.is_in_group_with(workload));
-            if is_decided {
+            if !decided.insert(unit(workload)) {
                 continue;
             }
 
-            decided.push(workload);
             refusals.push(Refusal {
                 object: workload.to_string(),
                 problem: format!(

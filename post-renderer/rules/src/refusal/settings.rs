@@ -1,5 +1,7 @@
 //! Refuses settings under which the operator would deploy the wrong image, or skip a migration.
 
+use std::collections::BTreeSet;
+
 use belay_api::{annotations::AnnotationKey, shell::quote};
 
 use super::Refusal;
@@ -23,15 +25,15 @@ impl<'a> Chart<'a> {
         exists: impl Fn(&ChartWorkload) -> bool,
         settings: &Settings,
     ) -> Vec<Refusal> {
-        let mut refused: Vec<&ChartWorkload> = Vec::new();
+        let mut refused = BTreeSet::new();
         let mut refusals = Vec::new();
-        for workload in self.workloads {
-            if refused.iter().any(|earlier| earlier.is_in_group_with(workload)) {
+        for workload in self.workloads.iter() {
+            if workload.group_key().is_some_and(|group| refused.contains(&group)) {
                 continue;
             }
             if let Some(refusal) = self.refuse_skipped_hook(workload, &exists, settings) {
                 refusals.push(refusal);
-                refused.push(workload);
+                refused.extend(workload.group_key());
             }
         }
         refusals

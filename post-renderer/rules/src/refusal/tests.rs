@@ -382,9 +382,11 @@ fn no_workload_of_the_followed_image_stays_behind(
 fn an_image_that_the_source_has_updated_may_have_another_version() {
     let mut workloads = workloads(
         "Deployment web @repo=acme/till app=:4.0; Deployment ui @repo=acme/till c=ui:4.1",
-    );
+    )
+    .to_vec();
     let prefix = AnnotationPrefix::default();
     let count = |workloads: &[ChartWorkload]| {
+        let workloads = &workloads.to_vec().into();
         let chart = Chart { workloads, prefix: &prefix, release: None, applier: Applier::Helm };
         chart.refuse_settings().len()
     };

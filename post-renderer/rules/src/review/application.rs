@@ -16,7 +16,6 @@ use belay_workload::{
 use super::{Hint, Topic, product::Unassigned};
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
-    kept::KeptImage,
     parse_image,
     refusal::Refusal,
 };
@@ -128,11 +127,6 @@ impl<'a> Application<'a> {
             .filter(|part| part.workload != self.main_workload)
             .filter(|part| !self.main_workload.is_in_group_with(part.workload))
             .collect()
-    }
-
-    /// The part that has a kept image.
-    pub(crate) fn workload_of(&self, image: &KeptImage) -> Option<&'a ChartWorkload> {
-        self.parts.iter().map(|part| part.workload).find(|workload| workload.has_kept_image(image))
     }
 
     /// Whether only its folder and its tag say that an image belongs to the application.

@@ -3,6 +3,8 @@
 //! People do what this message says, so it looks at the whole chart. An approval or a `deploy`
 //! starts a version without the chart's hooks, so neither is offered if a hook may migrate data.
 
+use std::collections::BTreeMap;
+
 use crate::{Settings, chart::Chart, kept::KeptImage};
 
 /// The warning that the chart's change of an image is not applied.
@@ -26,16 +28,15 @@ impl Chart<'_> {
         settings: &Settings,
     ) -> Vec<Override<'k>> {
         let mut overrides: Vec<Override<'_>> = Vec::new();
+        let mut first_of_step = BTreeMap::new();
         for image in kept {
             let how_to_run = self.how_to_run(image, unapproved(image), settings);
             let Some(warning) = image.describe_override(&how_to_run, settings.applier) else {
                 continue;
             };
             let is_harmful = image.is_new_request();
-            let Some(earlier) = overrides
-                .iter_mut()
-                .find(|earlier| image.is_behind_chart() && image.moves_with(earlier.image))
-            else {
+            let first = *first_of_step.entry(image.step()).or_insert(overrides.len());
+            let Some(earlier) = overrides.get_mut(first).filter(|_| image.is_behind_chart()) else {
                 overrides.push(Override { image, warning, is_harmful, others: Vec::new() });
                 continue;
             };
@@ -64,7 +65,7 @@ impl Chart<'_> {
         unapproved: &[String],
         settings: &Settings,
     ) -> String {
-        let workload = self.workloads.iter().find(|workload| workload.has_kept_image(image));
+        let workload = self.workloads.find(image.object_name());
         if let Some(version) = workload.and_then(|workload| image.as_new_version(workload))
             && let Some(steps) = self.how_to_migrate_first(&version, settings)
         {
@@ -138,7 +139,7 @@ mod tests {
         let kept: Vec<_> = kept.collect();
 
         let overrides = chart.find_overrides(&kept, |_| &waiting, &settings);
-        let advice = chart.build_advice(&kept, overrides, || workloads.clone());
+        let advice = chart.build_advice(&kept, overrides, || workloads.to_vec());
 
         assert!(advice[0].is_harmful && advice[1..].iter().all(|other| !other.is_harmful));
         let lines: Vec<_> = advice.into_iter().map(|advice| advice.sentence).collect();

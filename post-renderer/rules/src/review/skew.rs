@@ -3,6 +3,8 @@
 //! For example, `web` keeps 4.2, while a worker that Belay does not follow gets the chart's 4.0.
 //! The Jobs and CronJobs of the followed image are left to [`jobs`](crate::jobs).
 
+use std::collections::BTreeSet;
+
 use belay_workload::{WorkloadKind, image::is_same_version};
 
 use super::application::Application;
@@ -11,7 +13,7 @@ use crate::{
     chart::ChartWorkload,
     chart_tag::ChartTag,
     history::ChartChange,
-    kept::{KeptImage, find_image_to_copy, without_needless_digest},
+    kept::{KeptImage, KeptIndex, without_needless_digest},
     parse_image,
 };
 
@@ -57,20 +59,16 @@ impl ImageUse<'_> {
 }
 
 /// Says which parts run which version. Returns `None` if they all run the same one.
-pub(super) fn describe(application: &Application<'_>, kept: &[KeptImage]) -> Option<Advice> {
-    let followed: Vec<_> = kept
-        .iter()
-        .filter(|image| image.target.is_some() && application.workload_of(image).is_some())
-        .collect();
-    let main_image = followed.iter().find(|image| application.main_workload.has_kept_image(image));
-    let chart_image = &main_image.or(followed.first())?.chart;
-    let running = find_image_to_copy(
-        chart_image,
-        &application.main_workload.namespace,
-        followed.iter().copied(),
-    )?;
+pub(super) fn describe<'a>(application: &Application<'a>, kept: &KeptIndex<'a>) -> Option<Advice> {
+    // The first part is the main workload.
+    let parts = application.parts.iter();
+    let images = parts.flat_map(|part| kept.of_workload(part.workload.object_name()));
+    let followed: Vec<_> = images.copied().filter(|image| image.target.is_some()).collect();
+    let chart_image = &followed.first()?.chart;
+    let running = KeptIndex::new(followed.iter().copied())
+        .image_to_copy(chart_image, &application.main_workload.namespace)?;
     // All other parts are compared with the workload that runs this image.
-    let reference = application.workload_of(running)?;
+    let reference = application.chart.workloads.find(running.object_name())?;
     let may_have_changed = running.change != ChartChange::No;
 
     let mut uses = unfollowed_uses(application, reference, running, kept);
@@ -103,16 +101,16 @@ fn unfollowed_uses<'a>(
     application: &Application<'a>,
     reference: &ChartWorkload,
     running: &KeptImage,
-    kept: &'a [KeptImage],
+    kept: &KeptIndex<'a>,
 ) -> Vec<ImageUse<'a>> {
     let mut uses: Vec<ImageUse<'_>> = Vec::new();
+    let mut names = BTreeSet::new();
     for part in &application.parts {
         let workload = part.workload;
         let followed = workload.followed();
         for container in &part.containers {
-            let kept_image = kept.iter().find(|image| {
-                workload.has_kept_image(image) && image.container == container.name.name
-            });
+            let mut own = kept.of_workload(workload.object_name()).iter().copied();
+            let kept_image = own.find(|image| image.container == container.name.name);
             // The operator's `kinds` may have only Deployments. For any other kind, only an update
             // proves that the operator follows it.
             let is_updated = kept_image.is_some_and(|kept_image| kept_image.target.is_some());
@@ -133,7 +131,7 @@ fn unfollowed_uses<'a>(
             } else {
                 workload.short_name()
             };
-            if uses.iter().all(|known| known.name != name) {
+            if names.insert(name.clone()) {
                 uses.push(ImageUse {
                     name,
                     workload,
@@ -258,7 +256,7 @@ mod tests {
             applier: Applier::Helm,
         };
 
-        let mut skews = chart.build_advice(&kept, Vec::new(), || workloads.clone());
+        let mut skews = chart.build_advice(&kept, Vec::new(), || workloads.to_vec());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);
         skews.extend(hooks.filter_map(|hook| describe_hidden_hook(hook, &kept)));
 

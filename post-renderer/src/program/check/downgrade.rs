@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::Ownership;
 use belay_render_rules::{
-    FetchError, ImageDecision,
+    FetchError, ImageDecision, ObjectName,
     history::PreviousObject,
     jobs,
     kept::Following,
@@ -155,11 +155,16 @@ fn find_renamed_in_pipe(
         let resource =
             ApiKind { api_version: kind.api_version(), kind: kind.as_str(), plural: kind.plural() };
 
-        match lists.entry((kind, namespace)).or_insert_with(|| reader.list(resource, namespace)) {
-            Ok(listed) => refusals.extend(listed.iter().find_map(|live| {
-                let is_dropped = is_deleted_workload(run, ObjectRef::from_object(live, namespace));
-                if is_dropped { compare_files(run, pod, live) } else { None }
-            })),
+        // A first pipe creates every workload, so only those that the input lacks are kept.
+        let dropped = lists.entry((kind, namespace)).or_insert_with(|| {
+            let mut listed = reader.list(resource, namespace)?;
+            listed.retain(|live| is_deleted_workload(run, ObjectRef::from_object(live, namespace)));
+            Ok::<_, FetchError>(listed)
+        });
+        match dropped {
+            Ok(dropped) => {
+                refusals.extend(dropped.iter().find_map(|live| compare_files(run, pod, live)))
+            }
             Err(why) => report.hint([describe_failed_read(why)]),
         }
     }
@@ -200,8 +205,9 @@ fn pods_without_acceptance<'d, 'a>(
 }
 
 fn is_deleted_workload(run: &Run<'_>, stored: ObjectRef<'_>) -> bool {
-    WorkloadKind::from_type_meta(stored.api_version, stored.kind).is_some()
-        && !run.non_hook_workloads().any(|workload| workload.is(stored))
+    let ObjectRef { api_version, kind, namespace, name } = stored;
+    WorkloadKind::from_type_meta(api_version, kind).is_some()
+        && !run.renders(ObjectName { kind, namespace, name })
 }
 
 /// Compares the images of a workload that Helm creates with those of a `live` one that it deletes.

@@ -1,6 +1,6 @@
 //! Asks the rules whether this run, or a later update, would skip a migration.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
@@ -63,18 +63,12 @@ fn check_new_versions(
     chart: Chart<'_>,
     report: &mut Report,
 ) -> Vec<Refusal> {
-    let in_chart: BTreeMap<_, _> = chart
-        .workloads
-        .iter()
-        .map(|workload| ((&*workload.kind, &*workload.namespace, &*workload.name), workload))
-        .collect();
     let targets: Vec<_> = decisions.pods.iter().map(|pod| pod.workload.target_name()).collect();
     let may_skip = run.context.cli.skip_migration;
 
     let mut versions = Vec::new();
     for (pod, target) in decisions.pods.iter().zip(&targets) {
         let workload = pod.workload;
-        let key = (workload.scanned.kind.as_str(), workload.namespace, workload.name());
         for (container, verdict) in pod.containers() {
             let is_passed = matches!(verdict.decision, ImageDecision::Pass { .. });
             let running = workload
@@ -87,7 +81,7 @@ fn check_new_versions(
                 && !workload.is_only_observed()
                 && let Some(image) = container.image.as_deref().filter(|image| *image != running)
                 && let Some(target) = target
-                && let Some(in_chart) = in_chart.get(&key)
+                && let Some(in_chart) = chart.workloads.find(workload.object_name())
             {
                 let version = NewVersion {
                     workload: in_chart,

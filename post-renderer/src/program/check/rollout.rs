@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::program::{
-    decide::Decisions,
-    read::{Run, Workload},
-};
+use crate::program::{decide::Decisions, read::Run};
 
 pub(super) fn find_hints(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<String> {
     if !run.context.is_deploying() {
@@ -18,10 +15,8 @@ pub(super) fn find_hints(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<String
     let mut described = BTreeSet::new();
     for kept in decisions.kept.iter().filter(|kept| kept.target.is_some()) {
         let name = kept.workload_name();
-        let mut workloads = run.non_hook_workloads();
-        let workload =
-            workloads.find(|workload| workload.name() == kept.name && workload.to_string() == name);
-        let Some(live) = workload.and_then(Workload::live) else { continue };
+        let pod = decisions.pod_of(kept.object_name());
+        let Some(live) = pod.and_then(|pod| pod.workload.live()) else { continue };
 
         // The rollout of the previous upgrade is worth a line only if Helm is going to wait for it.
         if (waits || !live.is_last_changed_by_helm()) && described.insert(name) {

@@ -11,7 +11,7 @@ use belay_render_rules::{ApplyMode, by_hand::Effect, chart_value::ChartValue, ma
 use belay_workload::stored::helm_upgrade::UpgradeMark;
 use serde_json::{Map, Value};
 
-use super::{ChartValueComment, Decisions, WorkloadAnnotations, piped};
+use super::{ChartValueComment, Decisions, PodVerdicts, WorkloadAnnotations, piped};
 use crate::{
     program::read::{Run, Workload},
     report::Report,
@@ -90,7 +90,8 @@ fn mark_for_manifest(
     }
     // Helm creates a deleted workload again, and `belay` has given it the image that it ran before.
     // The mark tells the operator so.
-    if let Some(image) = decisions.pods.iter().find_map(|pod| pod.ran_before(workload)) {
+    if let Some(image) = decisions.pod_of(workload.object_name()).and_then(PodVerdicts::ran_before)
+    {
         let mark = mark::for_recreated(image, run.observed.read_at?);
         return Some(mark.to_annotation().into());
     }

@@ -1,5 +1,7 @@
 //! Asks the rules about the fields other than a workload's image.
 
+use std::collections::BTreeMap;
+
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 use belay_render_rules::{
@@ -7,7 +9,7 @@ use belay_render_rules::{
     hooks::is_hook,
     is_secret,
     jobs::{self, HookOrJob},
-    kept::KeptImage,
+    kept::{KeptImage, KeptIndex},
     replicas,
 };
 use memchr::memmem::Finder;
@@ -18,7 +20,7 @@ use crate::{
     cluster::ObjectRef,
     program::{
         cli::Fields,
-        read::{RelatedObjects, Run, ScaledWorkload, SharedObject, Workload, may_be_a_job},
+        read::{RelatedObjects, Run, ScaledWorkload, SharedObject, may_be_a_job},
     },
     report::{FieldLine, Report},
     scan::{HOOK_ANNOTATION, Object, ParsedObjects, ScannedWorkload},
@@ -92,9 +94,8 @@ impl DecidedField {
         self.verdict.decision.keeps() && self.verdict.chart != self.verdict.live
     }
 
-    pub(crate) fn keeps_replicas_of(&self, workload: &Workload<'_>) -> bool {
-        self.keeps_another_value()
-            && self.location == FieldLocation::in_workload(workload.scanned, &replicas::path())
+    pub(crate) fn keeps_replicas(&self) -> bool {
+        self.keeps_another_value() && self.verdict.path == replicas::path()
     }
 
     pub(crate) fn keeps_a_secret(&self) -> bool {
@@ -206,16 +207,19 @@ fn decide_jobs(
     report: &mut Report,
 ) -> Vec<DecidedField> {
     let words = ["batch/v1", HOOK_ANNOTATION].map(Finder::new);
-    let images: Vec<_> = kept.iter().map(|image| Finder::new(&image.chart)).collect();
     let ParsedObjects { objects, unreadable } = run.manifest.parse_objects(|body| {
         words.iter().any(|word| word.find(body).is_some())
-            && (images.iter().any(|image| image.find(body).is_some()) || may_be_a_job(body))
+            && (!kept.is_empty() || may_be_a_job(body))
     });
     // If no workload keeps its live image, the chart's images are the right ones anyway.
     if !kept.is_empty() {
         let source = run.settings.applier.source();
         report.warn(unreadable.iter().map(|why| format!("{why}; its images are the {source}'s")));
     }
+
+    let kept = &KeptIndex::new(kept);
+    let read_jobs: BTreeMap<_, _> =
+        related.jobs.iter().map(|job| (run.observed.object_ref(&job.rendered), job)).collect();
 
     let mut decided = Vec::new();
     for object in objects.iter().filter(|object| jobs::takes_image_from_workload(&object.value)) {
@@ -239,7 +243,8 @@ fn decide_jobs(
 
         // Only Jobs that are not hooks have been read, because only their image cannot change. Any
         // other object is decided as if it did not exist yet.
-        let live = match related.jobs.iter().find(|job| job.rendered.value == object.value) {
+        let live = match read_jobs.get(&reference).filter(|job| job.rendered.value == object.value)
+        {
             Some(job) => job.live.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
             None => Ok(None),
         };

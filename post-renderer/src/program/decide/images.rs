@@ -1,12 +1,15 @@
 //! Asks the rules about the image of each container, and collects the images that are kept.
 
-use std::{collections::BTreeSet, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Followed, ImageDecision, ImageVerdict, LiveState, Mode,
     chart_value::ChartValue,
-    kept::{self, Following, KeptImage},
+    kept::{self, Following, KeptImage, KeptIndex},
     recreated,
 };
 use belay_workload::order::Order;
@@ -28,6 +31,9 @@ use crate::{
 const PRESERVING_HINT: &str = "belay goes on writing running images into Helm's revisions, \
     because the deployed one has them. So undoing the upgrade after an update starts the older \
     image for a moment. To end that, upgrade once with `--post-renderer-args=--mode=strip`";
+
+/// A value for each group, by its namespace and name.
+type ByGroup<'a, T> = BTreeMap<(&'a str, &'a str), T>;
 
 /// A workload, with one verdict for each of its rendered containers.
 pub(crate) struct PodVerdicts<'a> {
@@ -52,9 +58,9 @@ impl<'a> PodVerdicts<'a> {
         self.workload.scanned.containers.iter().zip(&mut self.verdicts)
     }
 
-    /// If this is the pod of `workload` and it is recreated, returns the image that it ran before.
-    pub(super) fn ran_before(&self, workload: &Workload<'_>) -> Option<&str> {
-        if !self.is_recreated || self.workload.key != workload.key {
+    /// If the workload is recreated, returns the image that it ran before.
+    pub(super) fn ran_before(&self) -> Option<&str> {
+        if !self.is_recreated {
             return None;
         }
         self.verdicts.iter().find_map(|verdict| verdict.decision.image())
@@ -78,6 +84,7 @@ pub(super) fn decide<'a>(
     related: &RelatedObjects<'_>,
     report: &mut Report,
 ) -> Result<Vec<PodVerdicts<'a>>, RunError> {
+    let failed = failed_versions(run, related);
     let mut pods = Vec::new();
     for workload in &run.workloads {
         if is_always_read(workload.scanned) || workload.fetched.is_some() {
@@ -92,7 +99,7 @@ pub(super) fn decide<'a>(
                 is_recreated: false,
                 catches_up: false,
             };
-            restore_deleted_version(run, related, &mut pod, report);
+            restore_deleted_version(run, related, &failed, &mut pod, report);
             pods.push(pod);
         }
     }
@@ -103,8 +110,9 @@ pub(super) fn decide<'a>(
 
     let kept = kept_images(run, related, &pods);
     let updated = updated_by_operator(run, &kept);
+    let index = KeptIndex::new(&kept);
     for pod in &mut pods {
-        join_group(pod, &kept);
+        join_group(pod, &index);
         catch_up_with_group(pod, &updated);
         align_containers(pod);
     }
@@ -152,10 +160,27 @@ fn go_on_preserving(run: &Run<'_>, pods: &mut [PodVerdicts<'_>], report: &mut Re
     }
 }
 
+/// The versions that have failed on a member, as far as its Releases were read.
+fn failed_versions<'a>(
+    run: &'a Run<'a>,
+    related: &'a RelatedObjects<'_>,
+) -> ByGroup<'a, BTreeSet<&'a str>> {
+    let prefix = &run.context.cli.annotation_prefix;
+    let mut failed = ByGroup::<BTreeSet<_>>::new();
+    for member in run.non_hook_workloads() {
+        if let Some(group) = member.upcoming_annotation(AnnotationKey::Group) {
+            let versions = recreated::failed_versions(related.releases_of(member), prefix);
+            failed.entry((member.namespace, group)).or_default().extend(versions);
+        }
+    }
+    failed
+}
+
 /// Gives a workload that does not exist the version that ran before it was deleted.
 fn restore_deleted_version(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
+    failed: &ByGroup<'_, BTreeSet<&str>>,
     pod: &mut PodVerdicts<'_>,
     report: &mut Report,
 ) {
@@ -174,13 +199,8 @@ fn restore_deleted_version(
     }
 
     let group = workload.upcoming_annotation(AnnotationKey::Group);
-    let members = run.non_hook_workloads().filter(|other| {
-        group.is_some()
-            && other.upcoming_annotation(AnnotationKey::Group) == group
-            && other.namespace == workload.namespace
-            && other.key != workload.key
-    });
-    let of_group: Vec<_> = members.flat_map(|member| related.releases_of(member)).collect();
+    let none = BTreeSet::new();
+    let failed = group.and_then(|group| failed.get(&(workload.namespace, group))).unwrap_or(&none);
 
     for (container, verdict) in workload.scanned.containers.iter().zip(&mut pod.verdicts) {
         let question = workload.question(container);
@@ -188,7 +208,7 @@ fn restore_deleted_version(
             && let Some(restored) = recreated::decide(
                 &question,
                 releases,
-                &of_group,
+                failed,
                 &pod.order,
                 &run.context.cli.annotation_prefix,
             )
@@ -207,7 +227,7 @@ fn restore_deleted_version(
 }
 
 /// Gives a member of a group that Belay has not updated yet the image of the other members.
-fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
+fn join_group(pod: &mut PodVerdicts<'_>, kept: &KeptIndex<'_>) {
     let workload = pod.workload;
     for (container, verdict) in pod.containers_mut() {
         let Some(to_copy) = find_image_of_group(workload, container, kept) else { continue };
@@ -237,15 +257,29 @@ fn join_group(pod: &mut PodVerdicts<'_>, kept: &[KeptImage]) {
     }
 }
 
-/// The kept images of the workloads that the operator has updated.
-fn updated_by_operator<'k>(run: &Run<'_>, kept: &'k [KeptImage]) -> Vec<&'k KeptImage> {
+/// For each image that the operator has given to a group, one member that keeps it.
+fn updated_by_operator<'k>(
+    run: &Run<'_>,
+    kept: &'k [KeptImage],
+) -> ByGroup<'k, BTreeMap<&'k str, &'k KeptImage>> {
     let updated = run.non_hook_workloads().filter(|workload| workload.is_updated());
-    let names: BTreeSet<_> = updated.map(ToString::to_string).collect();
-    kept.iter().filter(|image| names.contains(&image.workload_name())).collect()
+    let names: BTreeSet<_> = updated.map(Workload::object_name).collect();
+
+    let mut by_group = ByGroup::<BTreeMap<_, _>>::new();
+    for image in kept.iter().filter(|image| names.contains(&image.object_name())) {
+        if let Some(group) = &image.group {
+            let images = by_group.entry((&image.namespace, group)).or_default();
+            images.entry(image.live.as_str()).or_insert(image);
+        }
+    }
+    by_group
 }
 
 /// Lets Helm move a member that the operator has never updated to the version of its group.
-fn catch_up_with_group(pod: &mut PodVerdicts<'_>, updated: &[&KeptImage]) {
+fn catch_up_with_group(
+    pod: &mut PodVerdicts<'_>,
+    updated: &ByGroup<'_, BTreeMap<&str, &KeptImage>>,
+) {
     let workload = pod.workload;
     if workload.is_updated() {
         return;
@@ -253,14 +287,14 @@ fn catch_up_with_group(pod: &mut PodVerdicts<'_>, updated: &[&KeptImage]) {
 
     for (container, verdict) in workload.scanned.containers.iter().zip(&mut pod.verdicts) {
         let Some(group) = upcoming_group(workload, container) else { continue };
-        let members = updated.iter().copied().filter(|member| {
-            member.namespace == workload.namespace && member.group.as_deref() == Some(group)
-        });
+        let Some(members) = updated.get(&(workload.namespace, group)) else { continue };
         // An image that a person has set would conflict with the chart's.
         if matches!(verdict.decision, ImageDecision::Preserve { .. })
             && workload.is_owned_only_by_helm(container)
-            && let Some(passed) =
-                kept::decide_member_left_behind(&workload.question(container), members)
+            && let Some(passed) = kept::decide_member_left_behind(
+                &workload.question(container),
+                members.values().copied(),
+            )
         {
             *verdict = passed;
             pod.catches_up = true;
@@ -315,15 +349,10 @@ fn upcoming_group<'a>(workload: &Workload<'a>, container: &Container) -> Option<
 fn find_image_of_group<'k>(
     workload: &Workload<'_>,
     container: &Container,
-    kept: &'k [KeptImage],
+    kept: &KeptIndex<'k>,
 ) -> Option<&'k KeptImage> {
     let group = upcoming_group(workload, container)?;
-    let members = kept.iter().filter(|member| {
-        member.target.is_some()
-            && member.namespace == workload.namespace
-            && member.group.as_deref() == Some(group)
-    });
-    kept::find_image_to_copy(container.image.as_deref()?, workload.namespace, members)
+    kept.image_of_group(container.image.as_deref()?, workload.namespace, group)
 }
 
 /// Collects the live images that the verdicts keep.
@@ -346,12 +375,17 @@ pub(super) fn kept_images(
     kept::share_between_workloads(&mut kept);
 
     // A new member has no earlier image. It counts as changed if the image that it copies does.
-    for (index, (workload, container)) in containers.into_iter().enumerate() {
-        if workload.live().is_none() {
-            let copied =
-                find_image_of_group(workload, container, &kept).cloned().unwrap_or_default();
-            kept[index].change = copied.change;
-            kept[index].chart_tag = copied.chart_tag;
+    let index = KeptIndex::new(&kept);
+    let copies = containers.into_iter().map(|(workload, container)| {
+        let copied = find_image_of_group(workload, container, &index);
+        let known = copied.map(|copied| (copied.change.clone(), copied.chart_tag));
+        workload.live().is_none().then(|| known.unwrap_or_default())
+    });
+    let copies: Vec<_> = copies.collect();
+    for (image, copy) in kept.iter_mut().zip(copies) {
+        if let Some((change, chart_tag)) = copy {
+            image.change = change;
+            image.chart_tag = chart_tag;
         }
     }
     kept

@@ -17,10 +17,12 @@ mod preview;
 mod reporting;
 mod writes;
 
+use std::collections::BTreeMap;
+
 use belay_api::annotations::Checked;
 use belay_render_rules::{
-    FieldDecision, FieldVerdict, ImageDecision, chart::ChartWorkload, chart_value::ChartValue,
-    kept::KeptImage,
+    FieldDecision, FieldVerdict, ImageDecision, ObjectName, chart::Workloads,
+    chart_value::ChartValue, kept::KeptImage,
 };
 use serde_json::{Map, Value};
 
@@ -63,12 +65,14 @@ pub(crate) struct ChartValueComment {
 pub(crate) struct Decisions<'a> {
     /// The verdicts about the images of workloads.
     pub(crate) pods: Vec<PodVerdicts<'a>>,
+    /// The position in `pods` of each workload that is no hook.
+    positions: BTreeMap<ObjectName<'a>, usize>,
     /// The verdicts about all other fields.
     pub(crate) fields: Vec<DecidedField>,
     /// The live images that `pods` keep in place of the chart's.
     pub(crate) kept: Vec<KeptImage>,
     /// The chart's workloads, hooks and Jobs, unless it has nothing to do with Belay.
-    pub(crate) chart: Option<Vec<ChartWorkload>>,
+    pub(crate) chart: Option<Workloads>,
     /// The value of the annotation `checked` for each workload that gets it.
     checked: Vec<(&'a Workload<'a>, Checked)>,
     pub(crate) annotations: Vec<WorkloadAnnotations<'a>>,
@@ -87,6 +91,11 @@ impl<'a> Decisions<'a> {
         let mut decisions = Self::default();
         if run.context.cli.keeps(Fields::Image) {
             decisions.pods = images::decide(run, related, report)?;
+            let workloads = decisions.pods.iter().map(|pod| pod.workload).zip(0..);
+            decisions.positions = workloads
+                .filter(|(workload, _)| !workload.scanned.is_hook)
+                .map(|(workload, position)| (workload.object_name(), position))
+                .collect();
         }
         if !run.context.cli.offline && decisions.failures().is_empty() {
             let kept = images::kept_images(run, related, &decisions.pods);
@@ -144,6 +153,11 @@ impl<'a> Decisions<'a> {
         self.writes = writes::decide(run, &self.pods, &self.fields, report);
         annotations::decide(run, self, report);
         Ok(())
+    }
+
+    /// The verdicts about a workload that is no hook.
+    pub(crate) fn pod_of(&self, workload: ObjectName<'_>) -> Option<&PodVerdicts<'a>> {
+        self.pods.get(*self.positions.get(&workload)?)
     }
 
     /// Whether any image or field is stripped.
@@ -205,7 +219,13 @@ fn merge_into_pods(field: &DecidedField, pods: &mut [PodVerdicts<'_>]) -> bool {
         return false;
     }
     let Some(image) = field.verdict.live.as_str() else { return false };
-    let verdict = pods.iter_mut().find_map(|pod| pod.verdict_at(&field.location));
+    // The pods are in the order of their documents.
+    let document = field.location.document;
+    let first = pods.partition_point(|pod| pod.workload.scanned.document < document);
+    let pods = pods.iter_mut().skip(first);
+    let verdict = pods
+        .take_while(|pod| pod.workload.scanned.document == document)
+        .find_map(|pod| pod.verdict_at(&field.location));
     let Some(verdict) = verdict else { return false };
 
     if matches!(verdict.decision, ImageDecision::Pass { .. }) {

@@ -3,13 +3,13 @@
 //! A pipe has no revisions as Helm has, and kubectl stores only `belay`'s output. The next pipe and
 //! the operator both read the annotation. A plain `kubectl apply` removes it by itself.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use belay_render_rules::{mark::FollowedImage, replicas};
 use belay_workload::stored::piped::Piped;
 use memchr::memmem::Finder;
 
-use super::{Decisions, PodVerdicts};
+use super::{DecidedField, Decisions, PodVerdicts};
 use crate::{
     program::read::{Run, Workload},
     scan::Object,
@@ -28,12 +28,16 @@ pub(super) fn decide<'a>(
 
     let word = Finder::new("scaleTargetRef");
     let autoscalers = run.manifest.parse_objects(|body| word.find(body).is_some()).objects;
-    let pods: BTreeMap<_, _> = decisions.pods.iter().map(|pod| (&pod.workload.key, pod)).collect();
+    let replicas = decisions.fields.iter().filter(|field| field.keeps_replicas());
+    let with_kept_replicas: BTreeSet<_> = replicas.map(DecidedField::object_name).collect();
 
     let mut values = Vec::new();
     for workload in run.non_hook_workloads().filter(|workload| workload.key.is_some()) {
-        let piped = describe_file(run, workload, pods.get(&workload.key).copied());
-        if !piped.images.is_empty() || is_scaled(run, workload, decisions, &autoscalers) {
+        let piped = describe_file(run, workload, decisions.pod_of(workload.object_name()));
+        if !piped.images.is_empty()
+            || with_kept_replicas.contains(&workload.object_name())
+            || is_scaled(run, workload, &autoscalers)
+        {
             values.push((workload, piped));
         }
     }
@@ -64,15 +68,7 @@ fn describe_file(run: &Run<'_>, workload: &Workload<'_>, pod: Option<&PodVerdict
 
 /// Whether the workload needs the mark for its replicas. It has it not only while `belay` replaces
 /// the count, or else `kubectl diff` would show a change whenever the autoscaler passes the file's.
-fn is_scaled(
-    run: &Run<'_>,
-    workload: &Workload<'_>,
-    decisions: &Decisions<'_>,
-    autoscalers: &[Object],
-) -> bool {
-    if decisions.fields.iter().any(|field| field.keeps_replicas_of(workload)) {
-        return true;
-    }
+fn is_scaled(run: &Run<'_>, workload: &Workload<'_>, autoscalers: &[Object]) -> bool {
     if workload.scanned.replicas.is_none() {
         return false;
     }

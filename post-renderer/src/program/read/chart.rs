@@ -8,7 +8,7 @@ use belay_api::{
 };
 use belay_connect::file;
 use belay_render_rules::{
-    chart::{Chart, ChartWorkload, Runs, images_in, is_read_by_operator},
+    chart::{Chart, ChartWorkload, Runs, Workloads, images_in, is_read_by_operator},
     kept::KeptImage,
     record::Record,
 };
@@ -24,7 +24,7 @@ pub(crate) fn collect_workloads(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
     keeps_an_image: bool,
-) -> Option<Vec<ChartWorkload>> {
+) -> Option<Workloads> {
     let is_of_interest =
         keeps_an_image || mentions_belay(run) || run.workloads.iter().any(Workload::is_annotated);
     if run.context.cli.offline || !is_of_interest {
@@ -38,10 +38,10 @@ pub(crate) fn collect_workloads(
         let hidden = record.into_iter().flat_map(|record| &record.upgrade_hooks);
         workloads.extend(hidden.flat_map(|manifest| parse_hooks(run, manifest)));
     }
-    Some(workloads)
+    Some(workloads.into())
 }
 
-pub(crate) fn view<'a>(run: &Run<'a>, workloads: &'a [ChartWorkload]) -> Chart<'a> {
+pub(crate) fn view<'a>(run: &Run<'a>, workloads: &'a Workloads) -> Chart<'a> {
     Chart {
         workloads,
         prefix: &run.context.cli.annotation_prefix,
@@ -93,6 +93,9 @@ fn rendered_workloads(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<ChartW
                 || may_have_image_argument(body))
     });
 
+    let positions: BTreeMap<_, _> =
+        run.non_hook_workloads().map(Workload::object_name).zip(0..).collect();
+
     // Hooks and other kinds are not in the list yet. Any other workload is, and lacks only the
     // images in its arguments.
     for object in &parsed.objects {
@@ -105,7 +108,7 @@ fn rendered_workloads(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<ChartW
         if other.runs != Runs::Always || matches!(&*other.kind, "ScaledJob" | "Rollout") {
             workloads.push(other);
         } else if let Some(scanned) =
-            workloads.iter_mut().find(|known| known.is_same_object(&other))
+            positions.get(&other.object_name()).and_then(|&position| workloads.get_mut(position))
         {
             scanned.argument_images = other.argument_images;
             scanned.is_suspended = other.is_suspended;

@@ -1,7 +1,7 @@
 //! Reads live objects from the cluster, or from the `--live` file.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
@@ -50,7 +50,7 @@ impl Reader {
         wanted: &[ObjectRef<'_>],
     ) -> Vec<ObjectRead> {
         let Some(Connection { cluster, runtime }) = &self.connection else {
-            return wanted.iter().map(|wanted| Ok(self.saved_object(*wanted))).collect();
+            return self.saved_objects(wanted);
         };
 
         let known: Vec<_> = wanted.iter().map(|wanted| already_read(observed, *wanted)).collect();
@@ -62,12 +62,32 @@ impl Reader {
         known.into_iter().filter_map(|known| known.or_else(|| read.next())).collect()
     }
 
-    fn saved_object(&self, wanted: ObjectRef<'_>) -> Option<FetchedObject> {
-        let value = self
+    fn saved_objects(&self, wanted: &[ObjectRef<'_>]) -> Vec<ObjectRead> {
+        let saved: BTreeMap<_, _> = self
             .saved
             .iter()
-            .find(|saved| ObjectRef::from_object(saved, wanted.namespace) == wanted)?;
-        Some(FetchedObject { value: value.clone(), path: None })
+            .rev()
+            .map(|saved| (ObjectRef::from_object(saved, ""), saved))
+            .collect();
+        let reads = wanted.iter().map(|wanted| {
+            let value = saved.get(wanted).or(saved.get(&ObjectRef { namespace: "", ..*wanted }));
+            Ok(value.map(|&value| FetchedObject { value: value.clone(), path: None }))
+        });
+        reads.collect()
+    }
+
+    fn saved_releases(&self, targets: &[TargetKey]) -> Vec<Result<Vec<Value>, FetchError>> {
+        let mut by_target = BTreeMap::<_, Vec<_>>::new();
+        for release in self.saved.iter().filter(|saved| saved["kind"] == *Release::kind(&())) {
+            let namespace = release["metadata"]["namespace"].as_str();
+            let target = release["config"]["targetName"].as_str();
+            by_target.entry((namespace, target)).or_default().push(release.clone());
+        }
+
+        let lists = targets.iter().map(|TargetKey { namespace, name }| {
+            Ok(by_target.get(&(Some(&**namespace), Some(&**name))).cloned().unwrap_or_default())
+        });
+        lists.collect()
     }
 
     /// Lists the Releases of each target.
@@ -81,7 +101,7 @@ impl Reader {
             plural: &Release::plural(&()),
         };
         let Some(Connection { cluster, runtime }) = &self.connection else {
-            return targets.iter().map(|target| self.list(kind, &target.namespace)).collect();
+            return self.saved_releases(targets);
         };
 
         let list = async |target: &TargetKey| {

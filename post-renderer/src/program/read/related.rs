@@ -149,7 +149,6 @@ impl<'a> RelatedObjects<'a> {
         for ((workload, target), list) in workloads.into_iter().zip(targets).zip(lists) {
             match list {
                 Ok(listed) => {
-                    // The `--live` file has the Releases of all targets.
                     let releases = listed
                         .into_iter()
                         .filter(|release| release["config"]["targetName"] == target.name)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_render_rules::{
-    Applier, ApplyMode, Settings,
+    Applier, ApplyMode, ObjectName, Settings,
     chart_value::COMMENT_PREFIX,
     history::{History, PreviousObject, UnknownPrevious},
 };
@@ -72,6 +72,8 @@ pub(crate) struct Run<'a> {
     pub(crate) revisions: &'a Revisions,
     /// All workloads of the manifest, including hooks.
     pub(crate) workloads: Vec<Workload<'a>>,
+    /// The names of those that are no hooks.
+    names: BTreeSet<ObjectName<'a>>,
     pub(crate) hooks: Hooks,
     pub(crate) settings: Settings,
     pub(crate) is_helm_4: bool,
@@ -97,6 +99,8 @@ impl<'a> Run<'a> {
             .iter()
             .map(|scanned| Workload::join(context, observed, revisions, scanned, is_pipe))
             .collect();
+        let others = workloads.iter().filter(|workload| !workload.scanned.is_hook);
+        let names = others.map(Workload::object_name).collect();
         let followed = workloads.iter().flat_map(Workload::followed_containers);
         let images: BTreeSet<_> = followed.map(|container| &container.image).collect();
 
@@ -143,6 +147,7 @@ impl<'a> Run<'a> {
             observed,
             revisions,
             workloads,
+            names,
             hooks,
             settings,
             is_helm_4,
@@ -154,6 +159,11 @@ impl<'a> Run<'a> {
     /// `belay` signs, which it does so that the next run knows that the release uses `belay`.
     pub(crate) fn may_be_stored(&self) -> bool {
         self.context.is_deploying() || self.context.signs() || self.observed.newest_record().is_ok()
+    }
+
+    /// Whether the manifest has this workload, and not as a hook.
+    pub(crate) fn renders(&self, workload: ObjectName<'_>) -> bool {
+        self.names.contains(&workload)
     }
 
     /// The workloads that are part of the release, and not hooks.

@@ -26,7 +26,7 @@ use serde_json::json;
 
 use super::{Observed, Revisions, TargetKey};
 use crate::{
-    cluster::{AfterUpgrade, LiveWorkload, ObjectRef, WorkloadKey, WorkloadRead},
+    cluster::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
     program::Context,
     scan::{Container, ScannedWorkload},
 };
@@ -136,12 +136,6 @@ impl<'a> Workload<'a> {
             namespace: self.namespace,
             name: self.name(),
         }
-    }
-
-    pub(crate) fn is(&self, object: ObjectRef<'_>) -> bool {
-        self.name() == object.name
-            && self.namespace == object.namespace
-            && self.scanned.kind.as_str() == object.kind
     }
 
     /// The live workload, if it was read and exists.

@@ -3,7 +3,7 @@
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, shell::ClusterFlags};
 use belay_render_rules::{
     Settings,
-    chart::{Chart, ChartWorkload},
+    chart::{Chart, Workloads},
     chart_tag::TagFacts,
     kept::KeptImage,
     refusal::Refusal,
@@ -22,7 +22,7 @@ pub struct NextUpgrade<'a> {
     record: &'a Record,
     live: &'a LiveWorkload,
     prefix: &'a AnnotationPrefix,
-    workloads: Vec<ChartWorkload>,
+    workloads: Workloads,
     settings: Settings,
 }
 

@@ -6,7 +6,7 @@ use belay_api::{
 };
 use belay_render_rules::{
     Applier,
-    chart::{Chart, ChartWorkload, Runs},
+    chart::{Chart, ChartWorkload, Runs, Workloads},
     review::Hint,
 };
 
@@ -19,7 +19,7 @@ pub fn chart_workloads(
     record: &Record,
     live: &[&LiveWorkload],
     prefix: &AnnotationPrefix,
-) -> Vec<ChartWorkload> {
+) -> Workloads {
     let history = chart::history_of(record);
     let mut workloads: Vec<_> = history
         .current_objects()
@@ -46,7 +46,7 @@ pub fn chart_workloads(
     workloads.extend(
         hooks.filter_map(|hook| ChartWorkload::from_object(&hook, &record.namespace, prefix)),
     );
-    workloads
+    workloads.into()
 }
 
 fn has_number(name: &str, wanted: u64) -> bool {
@@ -115,7 +115,7 @@ pub fn name_skipped_hooks(
 /// Puts the record's workloads into the form that `belay`'s rules take.
 pub fn to_chart<'a>(
     record: &'a Record,
-    workloads: &'a [ChartWorkload],
+    workloads: &'a Workloads,
     prefix: &'a AnnotationPrefix,
 ) -> Chart<'a> {
     Chart { workloads, prefix, release: Some(&record.name), applier: Applier::Helm }

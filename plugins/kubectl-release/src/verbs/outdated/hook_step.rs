@@ -48,7 +48,7 @@ pub(super) fn find(
         job.runs = Runs::AsNewJob;
     }
 
-    let chart = Chart { workloads: &jobs, prefix, release: None, applier: Applier::Helm };
+    let chart = Chart { workloads: &jobs.into(), prefix, release: None, applier: Applier::Helm };
     let skipped = chart.skipped_hooks(&workload);
     if skipped.is_empty() {
         return None;

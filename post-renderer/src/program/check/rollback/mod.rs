@@ -10,7 +10,7 @@ mod outdated_image;
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 use belay_render_rules::{
-    ApplyMode,
+    ApplyMode, ObjectName,
     history::{History, PreviousObject},
     hooks::is_hook,
     record::Record,
@@ -124,8 +124,9 @@ impl RollbackCheck<'_> {
 
     /// The verdicts on this object of a revision, if it is a workload that the chart still has.
     fn pod_of(&self, previous: PreviousObject<'_>) -> Option<&PodVerdicts<'_>> {
-        let object = ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
-        self.decisions.pods.iter().find(|pod| pod.workload.is(object))
+        let ObjectRef { kind, namespace, name, .. } =
+            ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
+        self.decisions.pod_of(ObjectName { kind, namespace, name })
     }
 
     /// The images of this object that `belay` is about to lend.
