@@ -163,7 +163,7 @@ fn find_renamed_in_pipe(
         });
         match dropped {
             Ok(dropped) => {
-                refusals.extend(dropped.iter().find_map(|live| compare_files(run, pod, live)))
+                refusals.extend(dropped.iter().find_map(|live| compare_files(run, pod, live)));
             }
             Err(why) => report.hint([describe_failed_read(why)]),
         }

@@ -35,7 +35,7 @@ pub(super) fn check_output(
     output: &[u8],
     report: &mut Report,
 ) -> Result<Vec<AvoidedFailure>, RunError> {
-    let chart = decisions.chart.as_deref().map(|workloads| chart::view(run, workloads));
+    let chart = decisions.chart.as_ref().map(|workloads| chart::view(run, workloads));
     refusal::check(run, reader, related, decisions, chart, report)?;
 
     let avoided =

@@ -19,8 +19,6 @@ use crate::{
 
 pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report: &mut Report) {
     let prefix = &run.context.cli.annotation_prefix;
-    let checked: BTreeMap<_, _> =
-        decisions.checked.iter().map(|(workload, value)| (&workload.key, *value)).collect();
     let piped = piped::decide(run, decisions);
     let piped: BTreeMap<_, _> =
         piped.iter().map(|(workload, value)| (&workload.key, value)).collect();
@@ -60,7 +58,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
         }
 
         let mut optional = Map::new();
-        if let Some(checked) = checked.get(&workload.key) {
+        if let Some(checked) = decisions.checked.get(&workload.object_name()) {
             optional.insert(prefix.key(AnnotationKey::Checked), checked.as_str().into());
         }
         if let Some(piped) = piped.get(&workload.key) {

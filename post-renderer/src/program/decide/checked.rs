@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_api::annotations::{AnnotationKey, Checked};
-use belay_render_rules::chart::Chart;
+use belay_render_rules::{ObjectName, chart::Chart};
 
 use crate::{
     program::read::{HookSource, RelatedObjects, Run, Workload},
@@ -16,10 +16,12 @@ pub(super) fn decide<'a>(
     related: &RelatedObjects<'_>,
     chart: Chart<'_>,
     report: &mut Report,
-) -> Vec<(&'a Workload<'a>, Checked)> {
+) -> BTreeMap<ObjectName<'a>, Checked> {
     let annotated = run.workloads.iter().filter(|workload| workload.is_annotated());
     if run.context.is_preview() {
-        return annotated.map(|workload| (workload, in_newest_revision(run, workload))).collect();
+        let stored =
+            |workload: &Workload<'a>| (workload.object_name(), in_newest_revision(run, workload));
+        return annotated.map(stored).collect();
     }
 
     let are_hooks_known = !matches!(HookSource::find(run, &related.dry_run), HookSource::Unknown);
@@ -27,24 +29,19 @@ pub(super) fn decide<'a>(
         Some(Err(why)) if !are_hooks_known => Some(why.to_string()),
         _ => None,
     };
-    let findings: BTreeMap<_, _> = chart
-        .find_for_each()
-        .into_iter()
-        .map(|(found_for, found)| {
-            ((&*found_for.kind, &*found_for.namespace, &*found_for.name), (found_for, found))
-        })
-        .collect();
+    let findings = chart.find_for_each().into_iter();
+    let findings: BTreeMap<_, _> =
+        findings.map(|(in_chart, found)| (in_chart.object_name(), (in_chart, found))).collect();
 
-    let mut values = Vec::new();
+    let mut values = BTreeMap::new();
     for workload in annotated {
-        let key = (workload.scanned.kind.as_str(), workload.namespace, workload.name());
-        let Some(&(in_chart, found)) = findings.get(&key) else { continue };
+        let Some(&(in_chart, found)) = findings.get(&workload.object_name()) else { continue };
 
         let checked = found.to_checked(are_hooks_known, workload.live_checked());
         if checked != Checked::NoHook && run.context.is_deploying() {
             report.hint(chart.describe_wait(in_chart, why_unseen.as_deref()));
         }
-        values.push((workload, checked));
+        values.insert(workload.object_name(), checked);
     }
     values
 }

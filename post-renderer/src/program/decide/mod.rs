@@ -17,7 +17,7 @@ mod preview;
 mod reporting;
 mod writes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::annotations::Checked;
 use belay_render_rules::{
@@ -74,7 +74,7 @@ pub(crate) struct Decisions<'a> {
     /// The chart's workloads, hooks and Jobs, unless it has nothing to do with Belay.
     pub(crate) chart: Option<Workloads>,
     /// The value of the annotation `checked` for each workload that gets it.
-    checked: Vec<(&'a Workload<'a>, Checked)>,
+    checked: BTreeMap<ObjectName<'a>, Checked>,
     pub(crate) annotations: Vec<WorkloadAnnotations<'a>>,
     pub(crate) comments: Vec<ChartValueComment>,
     /// What `belay` itself writes to the cluster.
@@ -150,7 +150,7 @@ impl<'a> Decisions<'a> {
         if let Some(workloads) = &self.chart {
             self.checked = checked::decide(run, related, chart::view(run, workloads), report);
         }
-        self.writes = writes::decide(run, &self.pods, &self.fields, report);
+        self.writes = writes::decide(run, self, report);
         annotations::decide(run, self, report);
         Ok(())
     }
@@ -158,6 +158,12 @@ impl<'a> Decisions<'a> {
     /// The verdicts about a workload that is no hook.
     pub(crate) fn pod_of(&self, workload: ObjectName<'_>) -> Option<&PodVerdicts<'a>> {
         self.pods.get(*self.positions.get(&workload)?)
+    }
+
+    /// The workloads whose live number of replicas replaces the chart's.
+    fn with_kept_replicas(&self) -> BTreeSet<ObjectName<'_>> {
+        let replicas = self.fields.iter().filter(|field| field.keeps_replicas());
+        replicas.map(DecidedField::object_name).collect()
     }
 
     /// Whether any image or field is stripped.

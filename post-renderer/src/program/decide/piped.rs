@@ -3,13 +3,11 @@
 //! A pipe has no revisions as Helm has, and kubectl stores only `belay`'s output. The next pipe and
 //! the operator both read the annotation. A plain `kubectl apply` removes it by itself.
 
-use std::collections::BTreeSet;
-
 use belay_render_rules::{mark::FollowedImage, replicas};
 use belay_workload::stored::piped::Piped;
 use memchr::memmem::Finder;
 
-use super::{DecidedField, Decisions, PodVerdicts};
+use super::{Decisions, PodVerdicts};
 use crate::{
     program::read::{Run, Workload},
     scan::Object,
@@ -28,8 +26,7 @@ pub(super) fn decide<'a>(
 
     let word = Finder::new("scaleTargetRef");
     let autoscalers = run.manifest.parse_objects(|body| word.find(body).is_some()).objects;
-    let replicas = decisions.fields.iter().filter(|field| field.keeps_replicas());
-    let with_kept_replicas: BTreeSet<_> = replicas.map(DecidedField::object_name).collect();
+    let with_kept_replicas = decisions.with_kept_replicas();
 
     let mut values = Vec::new();
     for workload in run.non_hook_workloads().filter(|workload| workload.key.is_some()) {

@@ -4,14 +4,14 @@
 //! this upgrade or its rollback may write. A *loan* lets that rollback change an image of the
 //! operator's. A *handover* gives a part of the workload to another field manager.
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_render_rules::{
     ApplyMode, Owner, by_hand::Effect, handover::HandedPart, loan::LentImage, replicas,
 };
 use belay_workload::{ContainerName, stored::helm_upgrade::UpgradeMark};
 use serde_json::json;
 
-use super::{DecidedField, PodVerdicts, loans, mark};
+use super::{Decisions, PodVerdicts, loans, mark};
 use crate::{
     cluster::{LiveWorkload, WorkloadKey},
     program::read::{Run, Workload},
@@ -33,19 +33,31 @@ pub(crate) struct WorkloadPatches<'a> {
 
 pub(super) fn decide<'a>(
     run: &Run<'_>,
-    pods: &[PodVerdicts<'a>],
-    fields: &[DecidedField],
+    decisions: &Decisions<'a>,
     report: &mut Report,
 ) -> Vec<WorkloadPatches<'a>> {
+    let with_kept_replicas = decisions.with_kept_replicas();
+    let is_foreign = |owner: &Owner| !run.settings.is_helm_manager(&owner.manager);
+
     let mut writes = Vec::new();
-    for pod in pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
+    for pod in decisions.pods.iter().filter(|pod| !pod.workload.scanned.is_hook) {
         let Some(key) = &pod.workload.key else { continue };
         let Some(live) = pod.workload.live() else { continue };
 
         let mark = if run.context.is_writing() { mark::build(run, pod, live) } else { None };
         let mut parts = parts_for_helm(run, pod, live, report);
-        if must_free_replicas(run, pod.workload, live, fields) {
+        let name = pod.workload.object_name();
+        if must_free_replicas(run, pod.workload, live, with_kept_replicas.contains(&name)) {
             parts.push(HandedPart::Replicas);
+        }
+        // `kubectl rollout undo` brings an earlier value back, and so becomes its owner.
+        let checked = decisions.checked.get(&name).map(|checked| checked.as_str());
+        if let Some((new, old)) = checked.zip(live.annotation(AnnotationKey::Checked))
+            && new != old
+            && live.annotation_owners(AnnotationKey::Checked).iter().any(is_foreign)
+        {
+            let key = run.context.cli.annotation_prefix.key(AnnotationKey::Checked);
+            parts.push(HandedPart::Setting(key));
         }
         // Client-side apply ignores who owns a field, so nothing has to be handed to Helm. The call
         // above is still needed for its hints.
@@ -126,7 +138,7 @@ fn must_free_replicas(
     run: &Run<'_>,
     workload: &Workload<'_>,
     live: &LiveWorkload,
-    fields: &[DecidedField],
+    is_kept: bool,
 ) -> bool {
     let rolls_back = run.context.parent.helm().is_some_and(|helm| helm.rollback_on_failure);
     let Some(revision) = workload.restored_on_failure.or(workload.revisions.first().copied())
@@ -142,7 +154,6 @@ fn must_free_replicas(
 
     let Some(stored) = revision.stored(&replicas::path()).as_i64() else { return false };
     let Some(count) = live.replicas(workload.scanned.replicas.as_deref()) else { return false };
-    let is_kept = fields.iter().any(|field| field.keeps_replicas_of(workload));
     count.conflicts_with(stored, is_kept, &run.settings) && count.may_lose_owners(&run.settings)
 }
 

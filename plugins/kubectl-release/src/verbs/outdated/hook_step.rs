@@ -10,7 +10,7 @@ use belay_api::{
 use belay_engine::annotations::LiveContainer;
 use belay_render_rules::{
     Applier,
-    chart::{Chart, ChartWorkload, Runs},
+    chart::{Chart, ChartWorkload, Runs, Workloads},
 };
 
 use super::step::{Step, name_all};
@@ -48,7 +48,8 @@ pub(super) fn find(
         job.runs = Runs::AsNewJob;
     }
 
-    let chart = Chart { workloads: &jobs.into(), prefix, release: None, applier: Applier::Helm };
+    let jobs = Workloads::from(jobs);
+    let chart = Chart { workloads: &jobs, prefix, release: None, applier: Applier::Helm };
     let skipped = chart.skipped_hooks(&workload);
     if skipped.is_empty() {
         return None;
