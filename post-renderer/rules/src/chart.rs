@@ -1,7 +1,10 @@
 //! The objects of a chart that run images, reduced to what [`review`](crate::review) and
 //! [`skew`](crate::review::skew) compare.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
@@ -49,6 +52,8 @@ pub struct ChartWorkload {
     pub runs: Runs,
     /// Belay's annotations, without the prefix.
     pub settings: BTreeMap<String, String>,
+    /// The names of those settings that were made with kubectl, and are not in the chart.
+    pub set_by_hand: BTreeSet<String>,
     pub containers: Vec<LiveContainer>,
     /// The images that its containers name in a command, an argument or a variable.
     pub argument_images: Vec<String>,
@@ -87,6 +92,7 @@ impl ChartWorkload {
             name: name.to_owned(),
             runs,
             settings: collect_settings(object, template_path, prefix),
+            set_by_hand: BTreeSet::new(),
             containers: containers.collect(),
             argument_images: images_in_arguments(object),
             is_updated: false,

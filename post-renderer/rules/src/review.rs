@@ -266,7 +266,10 @@ impl<'a> Chart<'a> {
         for problem in &problems {
             // Whether a missing annotation is needed may depend on what the operator has applied,
             // and on the kinds that it follows.
-            if problem.value.is_some() || unknown.contains(problem) {
+            let is_certain = problem.value.is_some() || unknown.contains(problem);
+            // A mistake with kubectl stops updates, and must not stop the pipeline as well.
+            let name = self.prefix.strip(&problem.key).unwrap_or_default();
+            if is_certain && !workload.set_by_hand.contains(name) {
                 let fix = format!("Correct that in {}", self.applier.place_of_settings());
                 hints.push(Hint { is_refused: true, ..hint(problem.to_string(), fix) });
                 continue;

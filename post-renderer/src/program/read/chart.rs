@@ -170,7 +170,8 @@ fn from_scanned(workload: &Workload<'_>, prefix: &AnnotationPrefix) -> ChartWork
     let scanned = workload.scanned;
     let mut settings = scanned.annotations.clone();
     settings.retain(|name, _| is_read_by_operator(prefix, name));
-    settings.append(&mut set_by_hand(workload));
+    let by_hand = set_by_hand(workload);
+    settings.extend(by_hand.clone());
 
     let containers = scanned.containers.iter().map(|container| LiveContainer {
         name: container.full_name(),
@@ -182,6 +183,7 @@ fn from_scanned(workload: &Workload<'_>, prefix: &AnnotationPrefix) -> ChartWork
         name: scanned.name.clone().unwrap_or_default(),
         runs: Runs::Always,
         settings,
+        set_by_hand: by_hand.into_keys().collect(),
         containers: containers.collect(),
         argument_images: Vec::new(),
         is_updated: workload.is_updated(),

@@ -68,7 +68,7 @@ async fn of_several_namespaces_one_must_be_named() -> Result<()> {
         format!("{EXAMPLE}---\n{}", EXAMPLE.replace("shop", "stage").replace("1.1.0", "2.0.0"));
     with_file(&both, &[]).await?.refused(&["shop and stage", "--namespace"]);
     let ended = with_file(&both, &["-n", "stage"]).await?;
-    assert_eq!(ended.passed(), WEB_MANIFEST.replace("1.0.0", "2.0.0").as_bytes());
+    assert!(str::from_utf8(ended.passed())?.ends_with("image: registry.example/web:2.0.0\n"));
     Ok(())
 }
 

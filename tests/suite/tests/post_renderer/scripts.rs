@@ -155,8 +155,9 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
 #[case::an_ignored_tag(
     "--mode=auto",
     "2.0.0",
-    "belay: warning: Deployment shop/web: the manifest's version 2.0.0 is overridden by the live 1.4.2"
+    "belay: error: Deployment shop/web: registry.example/web:1.4.2 would go on running in place of"
 )]
+#[case::a_warning("--keep-owner=scaler", "1.0.0", "belay: warning: --keep-owner has no effect")]
 #[case::quiet("--quiet", "2.0.0", "end")]
 #[case::nothing_to_say("--mode=auto", "1.0.0", "end")]
 #[tokio::test]

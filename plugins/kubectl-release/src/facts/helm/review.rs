@@ -68,8 +68,11 @@ fn is_same_workload(workload: &ChartWorkload, live: &LiveWorkload) -> bool {
 fn add_live_state(workload: &mut ChartWorkload, live: &LiveWorkload, prefix: &AnnotationPrefix) {
     workload.is_updated = live.annotation(prefix, AnnotationKey::Release).is_some();
     for key in AnnotationKey::of_workloads() {
-        if let Some(value) = live.annotation(prefix, key) {
+        if let Some(value) = live.annotation(prefix, key)
+            && workload.setting(key) != Some(value)
+        {
             workload.settings.insert(key.as_str().to_owned(), value.to_owned());
+            workload.set_by_hand.insert(key.as_str().to_owned());
         }
     }
 

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use std::collections::BTreeSet;
+
 use belay_api::{
     AnnotationPrefix, NamedValue as _,
     annotations::{AnnotationKey, Hooks},
@@ -118,5 +120,6 @@ fn as_followed(used: &ImageUse, members: &[&ImageUse], advice: &Advice) -> Chart
         argument_images: Vec::new(),
         is_updated: false,
         is_suspended: false,
+        set_by_hand: BTreeSet::new(),
     }
 }

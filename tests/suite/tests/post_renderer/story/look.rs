@@ -61,7 +61,7 @@ pub(crate) struct Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rollouts {
     pub(crate) uid: String,
-    /// The spec and the annotations, without the mark that `belay` renews in each upgrade.
+    /// The spec and the annotations, without those in which `belay` says what it has seen.
     pub(crate) content: Value,
     /// Counted by the Deployment controller, also when it goes back to an older ReplicaSet.
     pub(crate) revision: i64,
@@ -191,6 +191,7 @@ impl Scene {
 
         let mut annotations = object.annotations().clone();
         annotations.remove("belay.dev/helm-upgrade");
+        annotations.remove("belay.dev/checked");
         Ok(Rollouts {
             content: json!([object.data["spec"], annotations]),
             revision: object.annotations().get(REVISION).context("no revision")?.parse()?,
