@@ -27,6 +27,11 @@ impl World {
         typo.map(|(name, _)| *name)
     }
 
+    /// Whether the operator still judges a rollout. Otherwise it only raises the alarm.
+    pub(crate) fn has_settings_in_force(&self) -> bool {
+        self.typo().is_none_or(|name| name != "mode" && self.last_valid_settings().is_some())
+    }
+
     /// The valid settings that the operator has saved on the workload, if it has seen any.
     fn last_valid_settings(&self) -> Option<Value> {
         let copy: Value = self.annotation("held")?.parse().ok()?;

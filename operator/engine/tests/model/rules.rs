@@ -404,6 +404,7 @@ impl World {
         // The first status only claims the target.
         let is_followed = self.target().is_some()
             && self.annotation("mode") != Some("observe")
+            && self.has_settings_in_force()
             && plan.lookups.is_empty();
         if !is_judged && is_followed && self.deployment.wanted > 0 && !plan.watches_pods {
             return Err("a rollout is judged without its pods".to_owned());

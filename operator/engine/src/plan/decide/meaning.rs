@@ -15,7 +15,7 @@ use crate::{
         reason, verdict,
     },
     observed::FieldOwner,
-    plan::target_view::{Replaced, Target, UNKNOWN_MANAGER},
+    plan::target_view::{Replaced, SinceLastPipe, Target, UNKNOWN_MANAGER},
     stored::run_causes::{Began, Cause},
     support::time,
     version::{Rank, suffix::may_have_commit},
@@ -86,6 +86,13 @@ fn interpret_image<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     }
 
     let owners = target.other_owners();
+    if let [owner] = owners[..]
+        && owner.is_any_kubectl_apply()
+        && target.compare_with_saved_file() == Some(SinceLastPipe::DigestAdded)
+    {
+        return Some(interpret_person(target, replaced, &owner.manager));
+    }
+
     let is_wanted = target.why_image_is_wanted().is_some();
     if let [owner] = owners[..]
         && !is_wanted
@@ -142,7 +149,7 @@ fn is_from_unchanged_file(target: &Target<'_>, manager: &str) -> bool {
         cause.is_some_and(|cause| cause.began != Began::Other || cause.is_piped)
     });
     // In a pipe, Belay saves the file's images whether they are new or not.
-    let is_as_in_last_pipe = target.piped().is_none() && target.runs_saved_file();
+    let is_as_in_last_pipe = target.compare_with_saved_file() == Some(SinceLastPipe::Unchanged);
     let has_run_from_file =
         in_file.into_iter().flatten().any(|release| target.history.is_active(release));
     replaces_belays_version && (is_as_in_last_pipe || has_run_from_file)

@@ -33,6 +33,7 @@ pub(super) use self::{
     active::{CLIENT_SIDE_APPLY, Replaced},
     member::Member,
     owners::UNKNOWN_MANAGER,
+    pipe::SinceLastPipe,
     pods::PodView,
     rebuild::Rebuild,
     stored_conditions::StoredConditions,

@@ -13,6 +13,14 @@ use crate::{
     stored::{piped::Piped, run_causes::Cause},
 };
 
+/// What has become of a file's images since its last pipe.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SinceLastPipe {
+    Unchanged,
+    /// A person has added a digest to the file's tag.
+    DigestAdded,
+}
+
 impl<'a> Target<'a> {
     /// What the file said, if the last `kubectl apply` came through `belay`.
     pub(crate) fn piped(&self) -> Option<Piped> {
@@ -29,16 +37,21 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Whether the live images are those that the file had in the last pipe.
-    pub(crate) fn runs_saved_file(&self) -> bool {
-        let saved = self.saved_file().and_then(|(_, text)| Piped::parse(text));
-        let Some(saved) = saved else { return false };
+    /// Compares the live images with those that the file had in the last pipe. `None` if they differ
+    /// in more than a digest, or if this apply came through `belay` too.
+    pub(crate) fn compare_with_saved_file(&self) -> Option<SinceLastPipe> {
+        let saved = Piped::parse(self.saved_file()?.1)?;
+        if self.piped().is_some() || !self.runs_file(&saved) {
+            return None;
+        }
 
-        // A digest that the file lacked is a person's change, unless admission adds such digests.
         let mut containers = self.settings.containers.iter();
         let has_files_digests =
             containers.all(|name| saved.has_files_digest(name, self.live_image_of(name)));
-        self.runs_file(&saved) && (has_files_digests || self.has_admission_added_digest())
+        if has_files_digests || self.has_admission_added_digest() {
+            return Some(SinceLastPipe::Unchanged);
+        }
+        Some(SinceLastPipe::DigestAdded)
     }
 
     fn has_admission_added_digest(&self) -> bool {
