@@ -110,7 +110,7 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     let story = Story::start("shapes", way, "warn").await?;
     let said = story.upgrade(&format!("{STRICT} --set=hook=true")).await?;
     ensure!(said.contains("Helm hook Job db-migrate-hook") == (way != Way::Helm3), "{said}");
-    ensure!(story.plugin("doctor").await?.contains("RL304"));
+    ensure!(story.plugin("doctor").await?.contains("RL303"));
     story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
 
     story.bed.push("1.1.0").await?;
@@ -187,6 +187,7 @@ async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) ->
     let [ungrouped, argument] = advice.lines().collect::<Vec<_>>()[..] else { bail!("{advice}") };
     ensure!(ungrouped.starts_with("belay: hint: ") && !advice.contains("kinds"), "{advice}");
     ensure!(argument.contains("/runner in an argument"), "{advice}");
+    ensure!(story.plugin("doctor").await?.contains("RL304"));
     let values = tempfile::NamedTempFile::new()?;
     std::fs::write(&values, pasted_values(ungrouped)?.to_string())?;
     let advice = story.upgrade(&format!("{STRICT} --values={}", values.path().display())).await?;
