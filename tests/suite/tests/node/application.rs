@@ -173,8 +173,9 @@ pub(crate) async fn play_incident(node: &RealNode, images: &Images<'_>) -> Resul
     let labels = json!({ "app": "mailer" });
     let worker = shop.kubectl(&["get", "deployment/worker", "--output=json"], "").await?;
     let mut annotations = serde_json::from_str::<Value>(&worker)?["metadata"]["annotations"].take();
-    let is_setting =
-        |key: &String, _: &mut Value| key.starts_with("belay.dev/") && key != "belay.dev/release";
+    let is_setting = |key: &String, _: &mut Value| {
+        key.strip_prefix("belay.dev/").is_some_and(belay_workload::is_setting)
+    };
     annotations.as_object_mut().context("no annotations")?.retain(is_setting);
     let container =
         json!({ "name": "app", "image": image, "imagePullPolicy": "Always", "args": ["mailer"] });

@@ -65,7 +65,7 @@ async fn several_containers_and_init_containers_move_in_one_apply() -> Result<()
     let is_image = |path: &str| path.rsplit_once('.').is_some_and(|(_, field)| field == "image");
     let paths: Vec<String> = entry.paths().iter().map(ToString::to_string).collect();
     let of_images = paths.iter().filter(|path| is_image(path)).count();
-    assert_eq!((of_images, paths.len()), (3, 10), "{paths:?}");
+    assert_eq!((of_images, paths.len()), (3, 11), "{paths:?}");
     operator.stop().await
 }
 

@@ -168,7 +168,7 @@ async fn the_image_of_an_unknown_manager_is_never_forced() -> Result<()> {
 /// In Envoy Gateway, a forced apply that included `replicas` undid the autoscaler's value every
 /// time. Belay owns only images and its annotation.
 #[tokio::test]
-async fn after_each_apply_nothing_but_image_and_annotation_is_ours() -> Result<()> {
+async fn after_each_apply_nothing_but_the_image_and_two_annotations_is_ours() -> Result<()> {
     let bed = Bed::new("fields").await?;
     let plan = FaultPlan::new();
     let mut wiring = wired(without_delay);
@@ -208,6 +208,7 @@ async fn ours(bed: &Bed) -> Result<()> {
     let paths: Vec<String> = entry.paths().iter().map(ToString::to_string).collect();
     let container = format!(".spec.template.spec.containers[name=\"{APP}\"]");
     let expected = [
+        ".metadata.annotations['belay.dev/followed']".to_owned(),
         ".metadata.annotations['belay.dev/release']".to_owned(),
         container.clone(),
         format!("{container}.image"),
