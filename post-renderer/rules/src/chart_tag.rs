@@ -127,7 +127,8 @@ mod tests {
     }
 
     /// `tags` are the chart's earlier tag, its present one and the live one. `runs` lists the
-    /// Releases from the oldest on, with `!` after one that failed, and `=` before a checked digest.
+    /// Releases from the oldest on, with `!` after one that failed, and `=` before a checked
+    /// digest.
     #[rstest]
     #[case::written("4.0 4.1 4.2#2", "4.0 4.1#1 4.2#2", CatchingUp)]
     #[case::running("4.0 4.2 4.2#2", "", CatchingUp)]

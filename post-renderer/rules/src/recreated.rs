@@ -1,8 +1,8 @@
 //! Starts a recreated workload on the version that its predecessor ran.
 //!
 //! The operator would restore that version anyway. Until then the chart's older version would run,
-//! and it may not understand the data that the newer one has written. So this takes the last version
-//! that has worked and is not blocked. An outage says nothing against a version.
+//! and it may not understand the data that the newer one has written. So this takes the last
+//! version that has worked and is not blocked. An outage says nothing against a version.
 
 use std::collections::BTreeSet;
 

@@ -72,7 +72,8 @@ fn build_arguments(
         flags.push((flag, value));
         Ok(())
     });
-    // A flag that Helm has found by accident would be missing, so the run could reach another place.
+    // A flag that Helm has found by accident would be missing, so the run could reach another
+    // place.
     if invocation.problem.is_some()
         || parsed.has_skipped_flag
         || !invocation.accidental_flags.is_empty()

@@ -142,9 +142,9 @@ pub struct Cli {
     pub expect_server: Option<String>,
 
     /// Let the chart's images replace the running ones in this run, as plain Helm would. The
-    /// operator continues from that version, and treats a lower one as a rollback. An image goes back
-    /// to a lower version only if this upgrade changes its tag. With `=NAME` or `=KIND/NAME`, accept
-    /// only the image of that workload, whatever its tag; repeatable
+    /// operator continues from that version, and treats a lower one as a rollback. An image goes
+    /// back to a lower version only if this upgrade changes its tag. With `=NAME` or `=KIND/NAME`,
+    /// accept only the image of that workload, whatever its tag; repeatable
     #[arg(
         long,
         value_name = "WORKLOAD",

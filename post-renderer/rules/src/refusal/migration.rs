@@ -1,7 +1,7 @@
 //! Refuses an upgrade that would start a version without the migration that `before` names.
 //!
-//! Only the operator runs that migration. So a version that needs both the migration and a new value
-//! takes two steps: Helm brings the value, and then the operator brings the version.
+//! Only the operator runs that migration. So a version that needs both the migration and a new
+//! value takes two steps: Helm brings the value, and then the operator brings the version.
 
 use std::collections::BTreeSet;
 

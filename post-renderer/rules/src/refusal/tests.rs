@@ -334,8 +334,8 @@ fn an_older_image_does_not_replace_one_that_belay_does_not_keep(
     assert_eq!(first_ways(refusal), Vec::from_iter(first_way));
 }
 
-/// `others` are beside the Deployment `web`. `expected` is the value of `may-differ` that the refusal
-/// offers last, and with which the chart passes.
+/// `others` are beside the Deployment `web`. `expected` is the value of `may-differ` that the
+/// refusal offers last, and with which the chart passes.
 #[rstest]
 #[case::a_worker("", "Deployment mail run=:4.0", Some("deployment/mail"))]
 #[case::an_init_container("", "StatefulSet db db=pg:17 init:seed=:4.0", Some("statefulset/db"))]

@@ -45,8 +45,8 @@ fn check_images(
     decisions: &Decisions<'_>,
     chart: Chart<'_>,
 ) -> Vec<Refusal> {
-    // A pipe that does not know what the file said last time cannot tell a request from an old file,
-    // unless the version is new.
+    // A pipe that does not know what the file said last time cannot tell a request from an old
+    // file, unless the version is new.
     let can_tell =
         |image: &&KeptImage| !run.is_pipe || image.earlier.is_some() || image.is_new_version();
     let kept: Vec<_> = decisions.kept.iter().filter(can_tell).cloned().collect();

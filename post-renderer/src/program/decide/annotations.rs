@@ -1,8 +1,8 @@
 //! Decides which of Belay's annotations go into a workload's manifest, besides the chart's.
 //!
-//! A setting that a person has changed with `kubectl` may keep its live value. The upgrade mark tells
-//! the operator which images Helm may write by accident. And `checked` and `piped` record what this
-//! run has seen.
+//! A setting that a person has changed with `kubectl` may keep its live value. The upgrade mark
+//! tells the operator which images Helm may write by accident. And `checked` and `piped` record
+//! what this run has seen.
 
 use std::collections::BTreeMap;
 

@@ -46,8 +46,9 @@ pub(super) fn decide<'a>(
     values
 }
 
-/// A preview repeats the newest revision's value, or helm-diff would show a change for ever. Without
-/// one it does show a change, so that `helmfile apply` makes the upgrade that checks the chart.
+/// A preview repeats the newest revision's value, or helm-diff would show a change for ever.
+/// Without one it does show a change, so that `helmfile apply` makes the upgrade that checks the
+/// chart.
 fn in_newest_revision(run: &Run<'_>, workload: &Workload<'_>) -> Checked {
     let newest = run.observed.newest_record().ok().map(|newest| newest.record.revision);
     let mut revisions = workload.revisions.iter();

@@ -32,7 +32,8 @@ pub(crate) fn collect_workloads(
     }
 
     let mut workloads = rendered_workloads(run, related);
-    // A preview may be of the very upgrade that removes a hook, so the last revision's do not count.
+    // A preview may be of the very upgrade that removes a hook, so the last revision's do not
+    // count.
     if !run.context.is_preview() {
         let record = HookSource::find(run, &related.dry_run).record();
         let hidden = record.into_iter().flat_map(|record| &record.upgrade_hooks);
@@ -117,8 +118,8 @@ fn rendered_workloads(run: &Run<'_>, related: &RelatedObjects<'_>) -> Vec<ChartW
     workloads
 }
 
-/// Tells from the cluster whether upgrades create a Job anew. `workloads` begins with the run's own,
-/// in their order.
+/// Tells from the cluster whether upgrades create a Job anew. `workloads` begins with the run's
+/// own, in their order.
 fn when_job_runs(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,

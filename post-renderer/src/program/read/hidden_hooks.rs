@@ -1,7 +1,8 @@
 //! Finds the hooks that Helm 3 hides from a post-renderer.
 //!
-//! A dry run shows the hooks of this very run, but takes as long as Helm needs to render. So `belay`
-//! makes one only if the answer can change what it does. Otherwise the last revision's hooks count.
+//! A dry run shows the hooks of this very run, but takes as long as Helm needs to render. So
+//! `belay` makes one only if the answer can change what it does. Otherwise the last revision's
+//! hooks count.
 
 use std::{collections::BTreeMap, time::Duration};
 

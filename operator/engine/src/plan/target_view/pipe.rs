@@ -37,8 +37,8 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Compares the live images with those that the file had in the last pipe. `None` if they differ
-    /// in more than a digest, or if this apply came through `belay` too.
+    /// Compares the live images with those that the file had in the last pipe. `None` if they
+    /// differ in more than a digest, or if this apply came through `belay` too.
     pub(crate) fn compare_with_saved_file(&self) -> Option<SinceLastPipe> {
         let saved = Piped::parse(self.saved_file()?.1)?;
         if self.piped().is_some() || !self.runs_file(&saved) {

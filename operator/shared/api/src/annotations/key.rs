@@ -142,8 +142,9 @@ table! {
         /// needs `before`, `hooks`, `approval` or `mode` to say what runs the migration.
         PostRenderer = "post-renderer", OnWorkload(Absent),
         /// The other workloads of the chart that have this workload's image, and that may stay on
-        /// the chart's version. It is a comma-separated list, such as `daemonset/agent,cronjob/tidy`.
-        /// `belay` refuses a chart that leaves any other such workload behind.
+        /// the chart's version. It is a comma-separated list, such as
+        /// `daemonset/agent,cronjob/tidy`. `belay` refuses a chart that leaves any other such
+        /// workload behind.
         MayDiffer = "may-differ", OnWorkload(Absent),
         /// A label selector that chooses further analysis templates. You can also set it on a
         /// Release, which then ignores the workload's.
@@ -175,9 +176,9 @@ table! {
         /// On a workload: the containers that Belay follows, which the guard protects. Belay writes
         /// the list together with the image.
         Followed = "followed", WrittenByBelay,
-        /// On a workload: `belay` has checked its chart, and has seen `no-hook` that an update would
-        /// skip, or such a `hook`. The value is `not-seen` if `belay` could not tell. The first
-        /// update of a Helm release waits for this annotation.
+        /// On a workload: `belay` has checked its chart, and has seen `no-hook` that an update
+        /// would skip, or such a `hook`. The value is `not-seen` if `belay` could not tell. The
+        /// first update of a Helm release waits for this annotation.
         Checked = "checked", WrittenByBelay,
         /// On a workload: the images that ran before the last `helm upgrade`, those that a rollback
         /// of that upgrade may bring back, and those that `--accept-image` accepted. The

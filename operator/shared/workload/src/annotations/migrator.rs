@@ -1,7 +1,7 @@
 //! Reads from a workload's settings who runs its migrations.
 //!
-//! An update changes only the image, so it skips the hooks of a chart. `belay`, the operator and the
-//! plugin must agree on which settings make that safe.
+//! An update changes only the image, so it skips the hooks of a chart. `belay`, the operator and
+//! the plugin must agree on which settings make that safe.
 
 use belay_api::{
     NamedValue as _,
