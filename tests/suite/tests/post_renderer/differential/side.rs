@@ -150,6 +150,7 @@ impl Kind {
         let annotations = json!({
             "belay.dev/repo": format!("acme/{name}"),
             "belay.dev/may-differ": format!("cronjob/{name}-cron"),
+            "belay.dev/hooks": "skip",
         });
         if self == Self::PodImage {
             content["template"]["metadata"]["annotations"] = annotations;
