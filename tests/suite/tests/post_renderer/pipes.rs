@@ -269,8 +269,8 @@ async fn until_the_first_update_the_files_image_applies_unless_it_is_lower() -> 
 
     pipe.belay(FILE, "")
         .await?
-        .refused(&["would go back from till:7.3.0", "`belay --accept-image`"]);
-    pipe.kubectl("apply", pipe.belay(FILE, "--accept-image").await?.passed()).await?;
+        .refused(&["would go back from till:7.3.0", "`belay --accept-image=till`"]);
+    pipe.kubectl("apply", pipe.belay(FILE, "--accept-image=till").await?.passed()).await?;
     assert_eq!(pipe.get("..containers[0].image").await?, "till:7.2.0");
     Ok(())
 }

@@ -12,9 +12,7 @@ metadata:
     belay.dev/repo: acme/web
     belay.dev/image: registry.example/web
     belay.dev/container: app
-    {{- if .values.jobs }}
     belay.dev/may-differ: cronjob/nightly
-    {{- end }}
     {{- if .values.skipHooks }}
     belay.dev/hooks: skip
     {{- end }}
