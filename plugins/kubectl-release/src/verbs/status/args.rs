@@ -23,10 +23,9 @@ Examples:
   kubectl release status web --until ready --for 1.9.2 --timeout 10m
   kubectl release status -o jsonpath='{range .items[*]}{.metadata.name}{\"\\n\"}{end}'
 
-Exit codes: 3 if the target is Failed, RolledBack or Stalled, or with --exit-code if any target is
-not Ready or no operator runs. With --until ready: also if a member of its group has an outage. With
---for: 3 if that version fails on any member, is replaced or will not be deployed. 124 if --timeout
-passed.")]
+Exit codes: 3 if the target is Failed, RolledBack or Stalled or has an outage, or with --exit-code
+if any target is not Ready or no operator runs. Waits cover the whole group. With --for: 3 if that
+version fails, is replaced or will not be deployed. 124 if --timeout passed.")]
 pub struct StatusArgs {
     /// Name of the target; default: all in the namespace
     pub name: Option<String>,
