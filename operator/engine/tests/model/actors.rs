@@ -235,7 +235,7 @@ impl World {
         }
     }
 
-    fn applies_fail(&mut self) {
+    pub(crate) fn applies_fail(&mut self) {
         let message = "because".to_owned();
         let cause = match self.rng.roll(3) {
             0 => RefusalCause::Denied { message },

@@ -482,6 +482,7 @@ fn gate_name(gate: Gate) -> &'static str {
     match gate {
         Gate::Blocked => "gate Blocked",
         Gate::InFlight => "gate InFlight",
+        Gate::NotChecked => "gate NotChecked",
         Gate::WaitingForImage => "gate WaitingForImage",
         Gate::TagMoved => "gate TagMoved",
         other => other.as_str(),

@@ -560,7 +560,13 @@ impl Sequence {
             }
             Feature::Approve => self.shop.approve(index, pick, flag),
             Feature::Reject => self.shop.reject(index, pick),
-            Feature::Rollback => member.roll_back(),
+            Feature::Rollback => {
+                // By chance alone, a failing write too seldom meets a Rollback.
+                if flag {
+                    member.applies_fail();
+                }
+                member.roll_back();
+            }
             _ => {
                 member.leave_or_return();
                 self.shop.forget_shared_past();
