@@ -39,27 +39,70 @@ fn a_member_with_a_stall_of_its_own_reports_alone(
     assert_eq!(stalls(&group), [None, Some("CannotCompare"), None]);
 }
 
-#[test]
-fn a_hotfix_on_one_member_stalls_the_group_until_its_command_is_run() {
-    let mut group = after_hotfix("1.0.2");
-    group.work(50).unwrap();
-    assert_eq!(stalls(&group)[0], None);
-
-    group.work(HOUR).unwrap();
-    assert_eq!(stalls(&group)[0], Some("GroupSplit"), "{:?}", group.versions());
+/// Runs the command that the members print, and returns its verb.
+fn follow_advice(group: &mut Namespace) -> String {
+    assert!(stalls(group).contains(&Some("GroupSplit")), "{:?}", stalls(group));
     let command = next_command(&group.members[0]);
     assert_eq!(command, next_command(&group.members[2]));
 
-    let ["kubectl", "release", "deploy", name, "-n", "shop", version] =
-        command.split(' ').collect::<Vec<_>>()[..]
-    else {
+    let words: Vec<_> = command.split(' ').collect();
+    let ["kubectl", "release", verb, name, "-n", "shop", ref rest @ ..] = words[..] else {
         panic!("{command}")
     };
-    let index = group.members.iter().position(|member| member.name() == name).unwrap();
-    group.deploy(index, version.trim_start_matches('v'), PLAIN);
+    let index = group.members.iter().position(|member| member.name() == name);
+    match (verb, index, rest) {
+        ("deploy", Some(index), [version]) => {
+            group.deploy(index, version.trim_start_matches('v'), PLAIN);
+        }
+        ("rollback", Some(index), []) => {
+            group.members[index].request_rollback("by-hand", String::new(), false);
+        }
+        ("resume", Some(index), []) => group.members[index].annotate("hold", None),
+        ("resume", None, []) if name == "--all" => group.is_frozen = false,
+        _ => panic!("{command}"),
+    }
+
     group.work(HOUR).unwrap();
-    assert_eq!(stalls(&group), [None; 3], "{command}: {}", group.members[index].why_refused());
-    assert!(group.versions().iter().all(|running| *running == version.trim_start_matches('v')));
+    verb.to_owned()
+}
+
+#[test]
+fn a_short_split_is_no_stall() {
+    let mut group = after_hotfix("1.0.2");
+    group.work(50).unwrap();
+    assert_eq!(stalls(&group)[0], None);
+}
+
+#[rstest]
+#[case::plain(|_: &mut Namespace| {}, &["deploy"], "1.0.2")]
+#[case::frozen(|group: &mut Namespace| group.is_frozen = true, &["resume", "deploy"], "1.0.2")]
+#[case::held(
+    |group: &mut Namespace| group.members[0].annotate("hold", Some("true")),
+    &["resume", "deploy"],
+    "1.0.2"
+)]
+#[case::image_missing(
+    |group: &mut Namespace| {
+        group.publish("1.0.2");
+        group.members[0].registry.remove(&image("1.0.2"));
+    },
+    &["rollback"],
+    "1.0.1"
+)]
+fn a_hotfix_on_one_member_stalls_the_group_until_the_advice_is_followed(
+    #[case] hinder: fn(&mut Namespace),
+    #[case] verbs: &[&str],
+    #[case] united_on: &str,
+) {
+    let mut group = after_hotfix("1.0.2");
+    hinder(&mut group);
+    group.work(HOUR).unwrap();
+
+    for verb in verbs {
+        assert_eq!(follow_advice(&mut group), *verb);
+    }
+    assert_eq!(stalls(&group), [None; 3]);
+    assert_eq!(group.versions(), [united_on; 3]);
 
     group.publish("1.1.0");
     group.work(HOUR).unwrap();
