@@ -37,11 +37,14 @@ pub(super) fn play() -> Result<()> {
     let rendered = fs::read_to_string(&path).with_context(|| format!("read {RENDERED}"))?;
     let output = run("belay", &["--live", LIVE], File::open(&path)?.into())?;
     tell::output(&output);
-    ensure!(
-        output != rendered && output == rendered.replace("web:1.0.0", "web:1.1.0"),
-        "belay did not keep 1.1.0"
-    );
-    tell::fact("the image is the live one, and every other byte is the chart's");
+
+    let expected = rendered
+        .replace("web:1.0.0", "web:1.1.0")
+        .replace("  annotations:\n", "  annotations:\n    belay.dev/checked: no-hook\n");
+    ensure!(output.contains("web:1.1.0"), "belay did not keep 1.1.0");
+    ensure!(output == expected, "belay changed more than the image and its own annotation");
+    tell::fact("the image is the live one, and belay.dev/checked records that belay has run");
+    tell::fact("every other byte is the chart's");
 
     tell::title("The rest needs a cluster");
     tell::say(
