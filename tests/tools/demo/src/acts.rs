@@ -49,6 +49,7 @@ async fn install(stage: &Stage) -> Result<String> {
         "An annotation on the chart's Deployment names the GitHub repository that it follows. To keep \
          the demo short, it also has belay.dev/bake=1s and belay.dev/fail-fast=true.",
     );
+    tell::say("Belay updates a Helm release only after the post-renderer belay has checked it.");
     if stage.with_keda {
         tell::say("The chart also has a ScaledObject, so KEDA chooses the number of replicas.");
     }
@@ -60,7 +61,7 @@ async fn install(stage: &Stage) -> Result<String> {
 /// Installs a service, and waits until Belay has identified the running version.
 pub(super) async fn install_service(service: Service<'_>) -> Result<()> {
     service.publish("1.0.0").await?;
-    let _ = service.helm("install", "--set image.tag=1.0.0").await?.ok()?;
+    let _ = service.helm("install", "--set image.tag=1.0.0 --post-renderer belay").await?.ok()?;
     service.healthy("1.0.0").await?;
     service.ready(3, "1.0.0").await?;
     service.wait_for_reason("Ready").await?;
@@ -135,7 +136,10 @@ fn only_the_image(mut before: Value, after: &Value) -> Result<()> {
 
 async fn helm3_without_belay(stage: &Stage) -> Result<String> {
     let web = stage.web();
-    tell::say("The chart still says 1.0.0. Somebody changes a variable and upgrades with Helm 3.");
+    tell::say(
+        "The chart still says 1.0.0. Somebody changes a variable, upgrades with Helm 3, and forgets \
+         the post-renderer.",
+    );
     let _ = web.helm("upgrade", "--set image.tag=1.0.0 --set motd=three").await?.ok()?;
 
     let live = web.live().await?;
@@ -335,7 +339,7 @@ async fn fixed_tag(stage: &Stage) -> Result<String> {
     let docs = Service::new(stage, "docs", Major::Three);
     tell::say("This service has no versions. Its belay.dev/repo names the image docs:main.");
     let first = docs.push_main("build-41").await?;
-    let _ = docs.helm("install", MAIN).await?.ok()?;
+    let _ = docs.helm("install", &format!("{MAIN} --post-renderer belay")).await?.ok()?;
     docs.healthy(&first).await?;
     tell::fact("Belay has written the digest that the pods run into the Deployment");
 
