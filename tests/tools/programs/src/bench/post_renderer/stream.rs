@@ -11,6 +11,9 @@ pub const CHART_TAG: &str = "2.0.0";
 /// The tag that the operator has rolled out.
 pub const LIVE_TAG: &str = "2.4.1";
 
+/// The line that `belay` adds to each target.
+const CHECKED: &str = "    belay.dev/checked: no-hook\n";
+
 pub const RELEASE: &str = "shop";
 
 /// One in this many documents looks like a target but is not.
@@ -28,7 +31,7 @@ pub struct Size {
 pub struct Stream {
     /// The post-renderer's input.
     pub bytes: String,
-    /// The expected output, with the operator's image preserved in every target.
+    /// The expected output: every target has the operator's image, and `belay`'s annotation.
     pub preserved: String,
     /// The targets' indices, for [`name`].
     pub targets: Vec<usize>,
@@ -43,7 +46,7 @@ pub fn stream(size: Size, targets: usize) -> Stream {
         if is_target {
             stream.targets.push(index);
             stream.bytes += &document(index, &target(index, CHART_TAG));
-            stream.preserved += &document(index, &target(index, LIVE_TAG));
+            stream.preserved += &document(index, &checked(&target(index, LIVE_TAG)));
         } else {
             let due = bytes * (index + 1) / documents;
             let other = document(index, &other(index, due.saturating_sub(stream.bytes.len())));
@@ -97,6 +100,12 @@ pub fn rolled(index: usize) -> String {
     )
 }
 
+/// A target after `belay` has checked it.
+fn checked(target: &str) -> String {
+    let marker = "  annotations:\n";
+    target.replacen(marker, &format!("{marker}{CHECKED}"), 1)
+}
+
 fn document(index: usize, body: &str) -> String {
     format!("---\n# Source: {RELEASE}/templates/{}.yaml\n{body}", name(index))
 }
@@ -126,6 +135,7 @@ metadata:
   annotations:
     belay.dev/repo: acme/{name}
     belay.dev/container: app
+    belay.dev/hooks: skip
 spec:
   replicas: 2
   selector:
@@ -267,9 +277,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_preserved_differs_in_the_images_of_the_targets_alone() {
+    fn what_is_preserved_differs_in_the_images_and_checks_of_the_targets_alone() {
         let stream = stream(Size { documents: 40, bytes: 60_000 }, 3);
-        let pairs = stream.bytes.lines().zip(stream.preserved.lines());
+        assert_eq!(stream.preserved.matches(CHECKED).count(), 3);
+
+        let preserved = stream.preserved.replace(CHECKED, "");
+        let pairs = stream.bytes.lines().zip(preserved.lines());
         let changed: Vec<_> = pairs.filter(|(before, after)| before != after).collect();
         assert_eq!(changed.len(), 3);
         for ((before, after), index) in changed.into_iter().zip(&stream.targets) {
