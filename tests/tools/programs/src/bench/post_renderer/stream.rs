@@ -46,7 +46,7 @@ pub fn stream(size: Size, targets: usize) -> Stream {
         if is_target {
             stream.targets.push(index);
             stream.bytes += &document(index, &target(index, CHART_TAG));
-            stream.preserved += &document(index, &checked(&target(index, LIVE_TAG)));
+            stream.preserved += &document(index, &annotate(&target(index, LIVE_TAG), CHECKED));
         } else {
             let due = bytes * (index + 1) / documents;
             let other = document(index, &other(index, due.saturating_sub(stream.bytes.len())));
@@ -68,24 +68,22 @@ pub fn repository(index: usize) -> String {
 
 /// A target's document in Helm 4's format, with and without the image.
 pub fn helm4(index: usize) -> (String, String) {
-    let marker = "  annotations:\n";
     let filename = format!(
-        "{marker}    postrenderer.helm.sh/postrender-filename: '{RELEASE}/templates/{}.yaml'\n",
+        "    postrenderer.helm.sh/postrender-filename: '{RELEASE}/templates/{}.yaml'\n",
         name(index)
     );
-    let document = target(index, CHART_TAG).replacen(marker, &filename, 1);
+    let document = annotate(&target(index, CHART_TAG), &filename);
     let stripped = document.replacen(&image_line(index, CHART_TAG), "", 1);
     (document, stripped)
 }
 
 /// A target's live object after Helm has installed it with the chart's image.
 pub fn live(index: usize, namespace: &str) -> String {
-    let marker = "  annotations:\n";
     let annotations = format!(
-        "{marker}    meta.helm.sh/release-name: {RELEASE}\n    \
+        "    meta.helm.sh/release-name: {RELEASE}\n    \
          meta.helm.sh/release-namespace: {namespace}\n"
     );
-    format!("---\n{}", target(index, CHART_TAG).replacen(marker, &annotations, 1))
+    format!("---\n{}", annotate(&target(index, CHART_TAG), &annotations))
 }
 
 /// The operator's apply patch: the image, and the name of the running Release.
@@ -100,10 +98,10 @@ pub fn rolled(index: usize) -> String {
     )
 }
 
-/// A target after `belay` has checked it.
-fn checked(target: &str) -> String {
+/// Puts these lines first in a target's annotations.
+fn annotate(target: &str, lines: &str) -> String {
     let marker = "  annotations:\n";
-    target.replacen(marker, &format!("{marker}{CHECKED}"), 1)
+    target.replacen(marker, &format!("{marker}{lines}"), 1)
 }
 
 fn document(index: usize, body: &str) -> String {
