@@ -3,7 +3,7 @@
 //! A mistake in the settings or an unreadable object stops updates, but the pods can still fail.
 
 use belay_api::{
-    Duration, NamedValue as _, Release,
+    NamedValue as _, Release,
     annotations::{AnnotationKey, Mode},
     conditions::{ConditionStatus::True, State as _, carry_transition_times},
 };
@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{classify::Alarm, outage_note, release_condition};
 use crate::{
-    annotations::default_deadline,
+    annotations::{default_deadline, parse_deadline},
     history::open_activation,
     observed::Observed,
     plan::{
@@ -41,7 +41,7 @@ pub(in crate::plan) fn watch_stalled(
         observed.releases.value().into_iter().flatten().map(AsRef::as_ref).collect();
     let followed: Vec<_> = status.containers.iter().filter_map(|name| name.parse().ok()).collect();
     let setting = |key| workload.annotation(&settings.prefix, key);
-    let deadline = setting(AnnotationKey::Deadline).and_then(|text| text.parse().ok());
+    let deadline = setting(AnnotationKey::Deadline).and_then(|text| parse_deadline(text).ok());
 
     let alarm = Alarm {
         view: PodView {
@@ -49,9 +49,7 @@ pub(in crate::plan) fn watch_stalled(
             workload,
             stored: &StoredConditions::new(stored_status),
             followed: &followed,
-            deadline: deadline
-                .filter(|deadline: &Duration| deadline.as_secs() > 0)
-                .unwrap_or(default_deadline(workload.rollout.progress_deadline)),
+            deadline: deadline.unwrap_or(default_deadline(workload.rollout.progress_deadline)),
             min_uptime: settings.timings.early_failure_after,
             now,
         },

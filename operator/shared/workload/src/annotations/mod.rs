@@ -28,7 +28,7 @@ pub use self::{
     problem::AnnotationProblem,
     read::{
         AnnotatedWorkload, EnabledFeatures, ParsedAnnotations, default_deadline, parse_annotations,
-        target_name,
+        parse_deadline, target_name,
     },
     repo::{InvalidRepo, RepoSlug},
     settings::{Hold, TargetSettings, stops_updates},

@@ -223,7 +223,7 @@ impl<'a> AnnotationReader<'a> {
 
         // How the rollout runs.
         let pause = self.parse_choice(Key::Pause);
-        let deadline = self.parse_deadline(workload.progress_deadline);
+        let deadline = self.deadline(workload.progress_deadline);
         let bake = self.parse_duration(Key::Bake);
         let on_failure = self.parse_choice(Key::OnFailure).unwrap_or_default();
         let mode = self.parse_mode();
@@ -486,13 +486,8 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// Parses `deadline`. Its default is the workload's own `progressDeadlineSeconds`.
-    fn parse_deadline(&mut self, progress_deadline: Option<i32>) -> Duration {
-        let annotated =
-            self.parse(AnnotationKey::Deadline, |text| match text.parse::<Duration>() {
-                Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
-                Ok(_) => Err("it must be at least 1s"),
-                Err(_) => Err(EXPECTED_DURATION),
-            });
+    fn deadline(&mut self, progress_deadline: Option<i32>) -> Duration {
+        let annotated = self.parse(AnnotationKey::Deadline, parse_deadline);
         annotated.unwrap_or(default_deadline(progress_deadline))
     }
 
@@ -527,6 +522,15 @@ fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
     match VersionId::pinned(tag, digest) {
         Some(version) => version.to_string(),
         None => text,
+    }
+}
+
+/// Parses the value of `deadline`. The error says what is wrong with the value.
+pub fn parse_deadline(text: &str) -> Result<Duration, &'static str> {
+    match text.parse::<Duration>() {
+        Ok(deadline) if deadline.as_secs() > 0 => Ok(deadline),
+        Ok(_) => Err("it must be at least 1s"),
+        Err(_) => Err(EXPECTED_DURATION),
     }
 }
 
