@@ -10,7 +10,9 @@ use belay_api::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
-    history::{analysis_failure, excuse, false_condition, has_failed, last_activation},
+    history::{
+        analysis_failure, excuse, false_condition, has_failed, last_activation, pod_problem,
+    },
     notes,
 };
 
@@ -35,6 +37,11 @@ pub fn failure(release: &Release) -> Option<&str> {
         Some(healthy) => Some(healthy.message.trim()),
         None => last_activation(release)?.message.as_deref(),
     }
+}
+
+/// What was wrong in the last run of a Release, even if that run has ended before its verdict.
+pub fn last_problem(release: &Release) -> Option<&str> {
+    failure(release).or_else(|| pod_problem(release))
 }
 
 /// The reason that the operator gives for a rollback: `2.0.0 failed: no such image`.

@@ -18,7 +18,10 @@ use belay_api::NextStep;
 pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
-    failure::{UNDO_CHANGE, advice_for_change, cause_in_reason, failure, failure_sentence, remedy},
+    failure::{
+        UNDO_CHANGE, advice_for_change, cause_in_reason, failure, failure_sentence, last_problem,
+        remedy,
+    },
     own_chart::{
         CHART, OwnValues, RESTORE_ROLES, VALUES_FILE, upgrade_command, upgrade_command_with_file,
     },

@@ -62,7 +62,7 @@ pub fn began(release: &Release, run: &Activation) -> Began {
 }
 
 /// Whether Helm wrote the image with which the run began.
-pub(crate) fn is_begun_by_helm(release: &Release, run: &Activation) -> bool {
+pub fn is_begun_by_helm(release: &Release, run: &Activation) -> bool {
     match began(release, run) {
         Began::Accepted | Began::AcceptedRepository | Began::Undone => {
             !run.initiator.as_deref().is_some_and(is_kubectl)

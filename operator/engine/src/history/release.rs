@@ -9,6 +9,7 @@ use belay_api::{
     conditions::{AVAILABLE, ConditionStatus, find, is_false, is_true},
     reasons::{ActiveReason, HealthyReason, ReleaseReadyReason},
     release::{Activation, Verdict},
+    target::Note,
 };
 pub use belay_workload::release::*;
 use jiff::Timestamp;
@@ -139,6 +140,11 @@ pub fn has_finished_rollout(release: &Release) -> bool {
 /// Whether it had too few available pods after it had become healthy.
 pub fn is_unavailable(release: &Release) -> bool {
     false_condition(release, AVAILABLE).is_some()
+}
+
+/// The pods' last problem in the last activation, if that has got no verdict on its health.
+pub(crate) fn pod_problem(release: &Release) -> Option<&str> {
+    Some(&true_condition(release, Note::PodProblem.as_str())?.message)
 }
 
 /// Whether the rollout of the last activation failed.

@@ -135,7 +135,13 @@ fn add_or_join(event: &Event, turns: &mut Vec<Turn>) {
         && last.event.reason == event.reason
         && last.event.situation.has_no_replicas == event.situation.has_no_replicas
     {
-        last.others.push(event.target.clone());
+        // Helm undoes all members at once, and the line must be about one that knows why.
+        if event.situation.has_own_problem && !last.event.situation.has_own_problem {
+            let displaced = std::mem::replace(&mut last.event, event.clone());
+            last.others.push(displaced.target);
+        } else {
+            last.others.push(event.target.clone());
+        }
     } else {
         turns.push(Turn::new(event.clone()));
     }

@@ -31,6 +31,8 @@ pub struct Situation {
     pub is_left_to_job: bool,
     /// At the end of such a failure, the earlier version to which the target has returned.
     pub returned_to: Option<String>,
+    /// After Helm has undone an upgrade, whether this target had a problem with the new version.
+    pub has_own_problem: bool,
     /// What a rollback's cause says besides the failure itself.
     pub remark: Option<String>,
     /// Whether the container that keeps restarting ends with the code 0, which is no crash.

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{ApplyReason, Intent, Lookup, Plan, Rollout, Step, target_view::Target};
 use crate::{
-    history::{is_proven, open_activation, tag},
+    history::{is_proven, open_activation},
     judge::{
         RolloutFailure, RolloutState,
         log_source::{self, Symptom},
@@ -72,8 +72,7 @@ fn read_of_run(
     plan: &mut Plan,
 ) -> Option<DueRead> {
     let run = open_activation(active)?;
-    let version = tag(active).to_owned();
-    let subject = LogSubject { version, ordinal: Some(run.ordinal), ..LogSubject::default() };
+    let subject = LogSubject::for_run(active, run);
     let rolls_back =
         matches!(plan.step, Some(Step::Apply(Intent { reason: ApplyReason::Rollback, .. })));
 

@@ -194,6 +194,10 @@ impl LogRecord {
 }
 
 impl LogSubject {
+    pub fn for_run(release: &Release, run: &Activation) -> Self {
+        Self { version: tag(release).to_owned(), ordinal: Some(run.ordinal), ..Self::default() }
+    }
+
     pub fn is_same_run(&self, other: &Self) -> bool {
         self.version == other.version && self.ordinal == other.ordinal
     }

@@ -1,6 +1,7 @@
 //! A CI job lets Helm deploy each commit, and undoes the upgrade if Belay finds that it has failed.
 
 use belay_engine::{
+    advice::last_problem,
     plan::{HelmForecast, foresee_helm_deploy},
     stored::deploy::RefusalKind,
     workload::WorkloadKind,
@@ -12,6 +13,7 @@ use crate::{
     chat::Channel,
     commits::{COMMITS, member},
     events::HELM_RELEASE,
+    kubelet::{LocalFault, Outage},
     namespace::{HOUR, Namespace},
     scenarios::ready,
     searches,
@@ -178,4 +180,38 @@ fn a_chat_hears_that_helm_has_undone_a_healthy_commit(#[values(false, true)] is_
     let [update, undoing] = chat.lines().collect::<Vec<_>>()[..] else { panic!("{chat}") };
     assert!(update.contains("was updated"), "{chat}");
     assert!(undoing.contains(&format!("Helm has undone its upgrade to {undone}")), "{chat}");
+}
+
+/// Helm's five minutes end before Belay's deadline. In a group, only the last member fails.
+#[rstest]
+#[case::crash(|image| LocalFault::Image(image, Outage::Crash), "keeps crashing")]
+#[case::never_ready(|image| LocalFault::Image(image, Outage::FailProbe), "not ready")]
+#[case::never_starts(LocalFault::PullLimit, "ImagePullBackOff")]
+fn the_cause_outlives_an_undo_that_comes_before_the_verdict(
+    #[case] fault: fn(String) -> LocalFault,
+    #[case] quote: &str,
+    #[values(false, true)] is_group: bool,
+) {
+    let commits @ [_, running, failing, ..] = COMMITS[1];
+    let mut shop = shop_with(commits, is_group);
+    shop.annotate("fail-fast", None);
+    shop.chat = Some(Channel::default());
+    shop.members.last_mut().unwrap().local_faults.push(fault(image(failing)));
+    shop.upgrade(running, failing);
+    shop.work(300).unwrap();
+
+    shop.helm_writes(running);
+    assert_eq!(shop.outcome(), running);
+
+    assert_eq!(shop.forecast(failing), HelmForecast::Clear);
+    let chat = shop.read_chat();
+    let [line] = chat.lines().collect::<Vec<_>>()[..] else { panic!("{chat}") };
+    assert!(line.contains(&format!("its upgrade to {failing}")) && line.contains(quote), "{chat}");
+
+    // The problem belongs to that one run.
+    shop.members.last_mut().unwrap().local_faults.clear();
+    shop.upgrade(running, failing);
+    assert_eq!(shop.outcome(), failing);
+    let releases = shop.members.last().unwrap().observed.releases.value().unwrap();
+    assert_eq!(releases.iter().find_map(|release| last_problem(release)), None);
 }

@@ -1,16 +1,16 @@
 //! Finds the last lines of a failed version's log, or says why there are none.
 //!
-//! The lines may hold secrets, so only `why` and the dashboard use this module.
+//! The lines may hold secrets, so they are shown only to somebody who has asked for them.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_engine::{
     annotations::annotation,
-    history::{has_failed, last_activation, reason, tag},
+    history::{has_failed, last_activation, reason},
     stored::failure_log::{FailureLog, FailureState, LogSource, LogSubject, has_log},
 };
 use jiff::Timestamp;
 
-use super::{age, setup::operator_of, snapshot::Snapshot};
+use super::{age, setup::operator_of, snapshot::Snapshot, undone::find_release};
 use crate::print::clean;
 
 /// What a tab in a log becomes. Stack traces are often indented with tabs.
@@ -39,11 +39,29 @@ impl LastLines {
             .chain(others)
             .filter_map(|member| last_failure(member, prefix));
         // Among equals, the first one wins, which is the target's own.
-        let Failure { member, subject, log } = failures.min_by_key(|failure| {
+        let failure = failures.min_by_key(|failure| {
             let has_lines = failure.log.as_ref().is_some_and(|log| log.record.problem.is_none());
             (!has_lines, failure.subject.provisional)
         })?;
+        Self::from_failure(failure, snapshot, now)
+    }
 
+    /// Like [`Self::find`], but only for the last run of one image in one member.
+    pub(crate) fn find_for_image(
+        member: &Snapshot,
+        image_tag: &str,
+        prefix: &AnnotationPrefix,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let release = find_release(member, image_tag)?;
+        let wanted = LogSubject::for_run(release, last_activation(release)?);
+        let failure =
+            last_failure(member, prefix).filter(|failure| failure.subject.is_same_run(&wanted))?;
+        Self::from_failure(failure, member, now)
+    }
+
+    fn from_failure(failure: Failure<'_>, snapshot: &Snapshot, now: Timestamp) -> Option<Self> {
+        let Failure { member, subject, log } = failure;
         let version = if member.name == snapshot.name {
             subject.version
         } else {
@@ -112,8 +130,7 @@ fn failed_run_with_log(release: &Release) -> Option<LogSubject> {
     if !has_failed(release) || !reason(release, "Healthy").is_some_and(has_log) {
         return None;
     }
-    let ordinal = Some(last_activation(release)?.ordinal);
-    Some(LogSubject { version: tag(release).to_owned(), ordinal, ..LogSubject::default() })
+    Some(LogSubject::for_run(release, last_activation(release)?))
 }
 
 fn describe_missing_log(snapshot: &Snapshot, version: &str) -> String {

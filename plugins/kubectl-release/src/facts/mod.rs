@@ -33,5 +33,6 @@ pub mod snapshot;
 pub mod state;
 pub mod summary;
 pub mod timeline;
+pub mod undone;
 pub mod values;
 pub mod version;

@@ -18,6 +18,7 @@ use crate::{
         pipeline,
         snapshot::Snapshot,
         state::{FailingMember, State},
+        undone::UndoneUpgrade,
     },
     print::{
         Icon, Line, Paint,
@@ -129,6 +130,11 @@ impl WhyReport {
             report.add_row(&link.step.to_string(), link.icon, link.text);
         }
         report.add_automation(&automation::rows(snapshot), snapshot, session);
+        if let Some(upgrade) = UndoneUpgrade::find(snapshot, now)
+            && !report.mentions(&upgrade.cause)
+        {
+            report.add_row("undone", Icon::Warn, upgrade.sentence);
+        }
         report.add_warnings(snapshot, &prefix, &diagnosis);
         report
     }

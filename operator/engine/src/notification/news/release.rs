@@ -13,7 +13,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, clip_cause, has_reason, rollback::stated_reason};
 use crate::{
-    advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, Explanation, Placeholders, failure},
+    advice::{
+        AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, Explanation, Placeholders, failure, last_problem,
+    },
     annotations::{annotation, is_helm, is_kubectl},
     history::{
         self, activations, began, changed_by, condition, excuse, from_release_name, has_ended,
@@ -216,10 +218,7 @@ impl NotifiedTarget<'_> {
 
         let active = condition(after, "Active")?;
         if let Some(undone) = self.accepted_since(after, replaced) {
-            let event = self.event(EventKind::Restored, Some(undone), Some(tag(after)), active);
-            let cause = clip_cause(&format!("Helm has undone its upgrade to {undone}"));
-            let next = self.command_for_details(EventKind::RolledBack);
-            return Some(Event { cause, next, ..event });
+            return Some(self.undo_event(undone, after, active));
         }
         if cause == Began::Undone {
             return None;
@@ -241,17 +240,35 @@ impl NotifiedTarget<'_> {
         })
     }
 
-    /// The version that Helm has deployed with `--accept-image` in place of this run of a Release.
-    fn accepted_since(&self, release: &Release, replaced: &Activation) -> Option<&str> {
-        let mut others = self.releases.iter().filter(|other| name(other) != name(release));
-        let accepted = others.find(|other| {
+    /// Announces that Helm has undone an upgrade. If that came before a verdict, no other event has
+    /// the cause.
+    fn undo_event(&self, undone: &Release, restored: &Release, active: &Condition) -> Event {
+        let problem = last_problem(undone);
+        let undo = format!("Helm has undone its upgrade to {}", tag(undone));
+        let cause = match problem {
+            Some(problem) => format!("{undo}, after this problem: {problem}"),
+            None => undo,
+        };
+
+        let mut event =
+            self.event(EventKind::Restored, Some(tag(undone)), Some(tag(restored)), active);
+        event.cause = clip_cause(&cause);
+        event.next = self.command_for_details(EventKind::RolledBack);
+        event.situation.has_own_problem = problem.is_some();
+        event
+    }
+
+    /// The last Release that Helm has deployed with `--accept-image` since this run of a Release.
+    fn accepted_since(&self, release: &Release, replaced: &Activation) -> Option<&Release> {
+        let others = self.releases.iter().copied().filter(|other| name(other) != name(release));
+        let accepted = others.filter(|other| {
             last_activation(other).is_some_and(|run| {
                 Some(&run.start_time) >= replaced.end_time.as_ref()
                     && began(other, run) == Began::Accepted
                     && history::is_begun_by_helm(other, run)
             })
-        })?;
-        Some(tag(accepted))
+        });
+        accepted.max_by_key(|other| last_activation(other).map(|run| run.start_time.0))
     }
 }
 

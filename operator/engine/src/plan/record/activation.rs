@@ -4,7 +4,7 @@
 //! cause goes into an annotation, which takes a write of its own, so Belay stores the cause first.
 
 use belay_api::{
-    Release,
+    NamedValue as _, Release,
     annotations::AnnotationKey,
     conditions::{
         ANALYSIS_PASSED, ANALYSIS_STARTED, AT_FAULT,
@@ -17,7 +17,7 @@ use belay_api::{
         Activation, ActivationWorkload, ContainerImage, PreviousRelease, ReleaseRef, ReleaseStatus,
         Verdict,
     },
-    target::EventReason,
+    target::{EventReason, Note},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -286,7 +286,7 @@ fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
     }
 }
 
-/// Appends an activation, and clears the progress and analysis of the previous one.
+/// Appends an activation, and clears what the status says of the previous one.
 pub(crate) fn push_activation(
     status: &mut ReleaseStatus,
     start: Timestamp,
@@ -307,7 +307,7 @@ pub(crate) fn push_activation(
     forget_runs(&mut status.activations, limits::ACTIVATIONS);
 
     status.progress = None;
-    let of_last_run = [ANALYSIS_STARTED, ANALYSIS_PASSED, AT_FAULT];
+    let of_last_run = [ANALYSIS_STARTED, ANALYSIS_PASSED, AT_FAULT, Note::PodProblem.as_str()];
     status.conditions.retain(|condition| !of_last_run.contains(&condition.type_.as_str()));
 
     // `previousRelease` names the Release that this one replaced when it first ran.

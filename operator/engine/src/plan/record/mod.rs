@@ -5,6 +5,7 @@
 mod activation;
 mod blocks;
 mod comparison;
+mod pod_problem;
 mod running_tag;
 mod second_look;
 mod verdict;

@@ -14,7 +14,10 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::comparison::{self, JudgedRun};
+use super::{
+    comparison::{self, JudgedRun},
+    pod_problem,
+};
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
     judge::{
@@ -81,10 +84,12 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, 
         pause::report_resume_wait(target, succeeded, findings);
     }
 
+    let problem = pod_problem::find(target, &run, &state, &judgement.progress, findings);
     let step = update_release(active, |status| {
         let has_progress = judgement.progress != release::Progress::default();
         status.progress = has_progress.then_some(judgement.progress);
         put_state(&state, &message, status, target.now);
+        pod_problem::put(problem.as_deref(), status, target.now);
 
         let has_failed = matches!(state, RolloutState::Failed(_));
         if has_failed && let Some(change) = healthy_template::describe_change(target) {
