@@ -206,23 +206,19 @@ impl Registry {
 
     /// Starts a proxy that serves `repository` under every name, and can require a user and
     /// password.
-    pub async fn front(
-        &self,
-        repository: &str,
-        login: Option<(&str, &str)>,
-    ) -> std::io::Result<Front> {
-        Front::start(format!("http://{}/v2/{repository}", self.host), login, None).await
+    pub fn front(&self, repository: &str, login: Option<(&str, &str)>) -> std::io::Result<Front> {
+        Front::start(format!("http://{}/v2/{repository}", self.host), login, None)
     }
 
     /// Like [`Registry::front`], but with TLS and this certificate.
-    pub async fn front_with_tls(
+    pub fn front_with_tls(
         &self,
         repository: &str,
         login: (&str, &str),
         serving: &crate::cluster::pki::Identified,
     ) -> std::io::Result<Front> {
         let url = format!("http://{}/v2/{repository}", self.host);
-        Front::start(url, Some(login), Some(serving)).await
+        Front::start(url, Some(login), Some(serving))
     }
 
     /// Pushes a Linux image and returns its digest. `config` has its entrypoint, user and so on.

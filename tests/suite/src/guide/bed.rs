@@ -86,7 +86,7 @@ impl Bed {
         let token = github.create_token("guide", &Rights::read(none).everywhere())?;
         let desk = Arc::new(Desk::new(github, Registry::start(cluster).await?)?);
         let port = desk.open()?;
-        let private = desk.registry.front(&format!("acme-{page}/web"), Some(LOGIN)).await?;
+        let private = desk.registry.front(&format!("acme-{page}/web"), Some(LOGIN))?;
         let chat = Chat::start()?;
         let node = ChartNode::start(cluster)?;
         Ok(Self { cluster, desk, private, chat, port, token, node })
@@ -94,9 +94,9 @@ impl Bed {
 
     /// Starts a registry with TLS and the private one's password, which serves the images of one
     /// page. Its certificate comes from `authority`.
-    pub async fn company_registry(&self, page: &str, authority: &Authority) -> Result<Front> {
+    pub fn company_registry(&self, page: &str, authority: &Authority) -> Result<Front> {
         let serving = authority.server("registry", &[])?;
-        Ok(self.desk.registry.front_with_tls(&format!("acme-{page}/web"), LOGIN, &serving).await?)
+        Ok(self.desk.registry.front_with_tls(&format!("acme-{page}/web"), LOGIN, &serving)?)
     }
 
     /// Creates the namespace of a page, behind a webhook that appends digests to its images.

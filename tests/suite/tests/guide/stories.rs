@@ -194,7 +194,7 @@ async fn the_printed_steps_work_at_a_company() -> Result<()> {
     let mut registries = Vec::new();
     for name in ["harbor", "nexus"] {
         let authority = Authority::new()?;
-        let registry = bed.company_registry("company", &authority).await?;
+        let registry = bed.company_registry("company", &authority)?;
         let file = private.cluster.run().folder().join(format!("{name}.crt"));
         fs::write(&file, authority.certificate())?;
 

@@ -65,7 +65,7 @@ mod exhaustive {
         let path = format!("{}/web", bed.namespace);
         let old = (0..19_998).map(|number| format!("0.{}.{}", number / 100, number % 100));
         registry.push_tags(&path, old.chain(["1.0.0", "1.1.0"].map(str::to_owned))).await?;
-        let front = registry.front(&path, Some(("bob", "hunter2"))).await?;
+        let front = registry.front(&path, Some(("bob", "hunter2")))?;
         let login =
             json!({ "auths": { front.host(): { "username": "bob", "password": "hunter2" } } });
         let repository = format!("{}/{path}", front.host());

@@ -28,7 +28,7 @@ async fn twenty_requests_at_once_still_give_every_answer(#[case] overload: Overl
         let image = registry.push("acme/web", tag).await?;
         registry.push_index("acme/web", tag, (&image, "amd64"), tag).await?;
     }
-    let front = registry.front("acme/web", None).await?;
+    let front = registry.front("acme/web", None)?;
     front.slow_down(Duration::from_millis(50));
     front.limit(20, overload);
 

@@ -59,7 +59,7 @@ pub struct Load {
 }
 
 impl Front {
-    pub(super) async fn start(
+    pub(super) fn start(
         repository_url: String,
         login: Option<(&str, &str)>,
         serving: Option<&Identified>,
@@ -81,7 +81,8 @@ impl Front {
         let tls =
             serving.map(|serving| acceptor(&serving.certificate, &serving.key)).transpose()?;
         let shared = state.clone();
-        let server = Server::start(move |stream| {
+        // Tests share a front, so it must outlive the runtime of the test that has started it.
+        let server = Server::on_thread("registry front", move |stream| {
             let state = shared.clone();
             let tls = tls.clone();
             let answer = move |request| state.clone().serve(request);
@@ -92,8 +93,7 @@ impl Front {
                     server::http(stream, answer).await;
                 }
             }
-        })
-        .await?;
+        })?;
         Ok(Self { host: server.address.to_string(), state, _server: server })
     }
 

@@ -94,7 +94,7 @@ impl Bed {
             registry.push_index("acme/web", tag, (&image, "amd64"), tag).await?;
         }
         // The front serves that one repository under every name.
-        let front = registry.front("acme/web", Some(("bench", "secret"))).await?;
+        let front = registry.front("acme/web", Some(("bench", "secret")))?;
         front.slow_down(LATENCY);
 
         let folder = TempDir::new()?;
