@@ -7,7 +7,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 65] = [
+pub const FIGURES: [Figure; 66] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -121,6 +121,11 @@ pub const FIGURES: [Figure; 65] = [
         name: "operator/scaled-objects-memory",
         at_most: 10.0,
         measure: Measure::Mebibytes(operator::scaled_objects_memory),
+    },
+    Figure {
+        name: "operator/kinds-memory",
+        at_most: 1.0,
+        measure: Measure::Mebibytes(operator::kinds_memory),
     },
     // 1,000 targets in groups of five at rest, against the same targets without groups.
     Figure {

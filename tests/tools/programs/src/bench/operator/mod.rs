@@ -5,6 +5,7 @@ mod failure_logs;
 mod fleet;
 mod groups;
 pub(super) mod history;
+mod kinds;
 mod many_releases;
 mod moves;
 mod pauses;
@@ -18,6 +19,7 @@ use belay_testkit::wait;
 
 pub use self::{
     fleet::release_cpu,
+    kinds::kinds_memory,
     many_releases::releases_memory,
     moves::{
         deploy_to_patched, fifty_at_once, publish_to_patched, pull_error_to_reverted,
