@@ -8,10 +8,14 @@ permissions:
   contents: read
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together, these are what .ci/run runs without an argument.
+        part: [check, default, "examples,searches,testbed,pod,browser", post-renderer, operator, keda]
     # It has conda, Go, npm, Chromium and its driver.
     runs-on: ubuntu-24.04
-    # A run without the cache takes about an hour on two cores.
-    timeout-minutes: 150
+    timeout-minutes: 90
     steps:
     - uses: actions/checkout@v5
       with:
@@ -23,13 +27,15 @@ jobs:
           ~/.cargo/registry
           ~/.cache/belay/components
           ~/.cache/belay/target
-        key: ci-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/components/**') }}
+        key: ci-${{ strategy.job-index }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/components/**') }}
     # The group `pod` and Chromium's sandbox need user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     # Building KEDA needs 12 GiB, so make room, and build it before the tests are compiled.
-    - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
-    - run: cargo xtask components --group keda
-    - run: cargo xtask ci
+    - if: matrix.part == 'keda'
+      run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet && cargo xtask components --group keda
+    - run: .ci/run "$PART"
+      env:
+        PART: ${{ matrix.part }}
   macos:
     # A release builds and tries its own archives for macOS.
     if: github.ref_type != 'tag'

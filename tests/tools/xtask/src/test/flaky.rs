@@ -80,6 +80,7 @@ mod tests {
             failures: failed.iter().map(failure).collect(),
             flaky: Vec::new(),
             time: Duration::ZERO,
+            times: Vec::new(),
             log: log.clone(),
         };
 

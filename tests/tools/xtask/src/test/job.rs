@@ -43,6 +43,8 @@ pub(super) struct Finished {
     /// The tests that failed, and then passed alone.
     pub(super) flaky: Vec<Failure>,
     pub(super) time: Duration,
+    /// The seconds that each test has taken.
+    pub(super) times: Vec<(String, f64)>,
     pub(super) log: PathBuf,
 }
 
@@ -80,6 +82,10 @@ impl Job {
         let mut command = cargo.child(&binary.executable);
         if group.has_cluster() {
             command.arg(format!("--test-threads={}", Load::of_this_machine().tests));
+        }
+        // The tests that compile must not inherit the variable that unlocks this option.
+        if !matches!(group, Group::Packages | Group::Upgrade) {
+            command.env("RUSTC_BOOTSTRAP", "1").args(["-Zunstable-options", "--report-time"]);
         }
         // Otherwise every failed poll would capture a backtrace. Panics keep theirs.
         command.env("RUST_LIB_BACKTRACE", "0");
@@ -141,6 +147,7 @@ impl Job {
             failures,
             flaky: Vec::new(),
             time: start.elapsed(),
+            times: output::times(&text),
             log,
         })
     }

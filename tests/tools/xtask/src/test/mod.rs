@@ -97,6 +97,7 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     }
 
     let finished = run_groups(cargo, &groups, filter, record.as_ref())?;
+    report::slowest(&finished);
     report::summary(&finished);
     if let Some(record) = &record {
         report::progress(&record.passed()?, &record.file());
@@ -279,6 +280,7 @@ mod tests {
             failures: Vec::new(),
             flaky: Vec::new(),
             time: Duration::ZERO,
+            times: Vec::new(),
             log: PathBuf::new(),
         }];
 

@@ -35,6 +35,16 @@ pub(super) fn counts(output: &str) -> (usize, usize) {
     (sum(" passed"), sum(" failed"))
 }
 
+/// The seconds of each line like `test a::b ... ok <1.250s>`.
+pub(super) fn times(output: &str) -> Vec<(String, f64)> {
+    let parse = |line: &str| {
+        let (test, result) = line.strip_prefix("test ")?.split_once(" ... ")?;
+        let (_, seconds) = result.strip_suffix("s>")?.rsplit_once('<')?;
+        Some((test.to_owned(), seconds.parse().ok()?))
+    };
+    output.lines().filter_map(parse).collect()
+}
+
 pub(super) fn failures(output: &str) -> Vec<Failure> {
     let mut failures = Vec::new();
     let mut current = None;
@@ -80,6 +90,14 @@ test result: FAILED. 1 passed; 2 failed; 0 ignored";
         let shown = |failure: &Failure| format!("{}: {}", failure.test, failure.excerpt().concat());
         let shown: Vec<_> = failures(output).iter().map(shown).collect();
         assert_eq!(shown, ["two: Error: it is Tuesday", "three: not three"]);
+    }
+
+    #[test]
+    fn each_test_has_its_time() {
+        let output = "test a::b ... ok <1.250s>\ntest c has been running for over 60 seconds\n\
+                      test c ... FAILED <75.000s>\ntest result: FAILED. 1 passed; 1 failed";
+
+        assert_eq!(times(output), [("a::b".to_owned(), 1.25), ("c".to_owned(), 75.0)]);
     }
 
     #[test]

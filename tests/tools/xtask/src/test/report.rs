@@ -4,6 +4,9 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use super::{Group, job::Finished};
 
+/// How many of the slowest tests are named. The output of each executable has all times.
+const SLOWEST: usize = 10;
+
 pub(super) fn heading() {
     println!(
         "\n{:<14} {:<34} {:>6} {:>6} {:>9}",
@@ -19,6 +22,19 @@ pub(super) fn row(job: &Finished) {
         failures.len(),
         time.as_secs_f64()
     );
+}
+
+pub(super) fn slowest(jobs: &[Finished]) {
+    let mut tests = Vec::new();
+    for job in jobs {
+        tests.extend(job.times.iter().map(|(test, seconds)| (*seconds, &job.name, test)));
+    }
+    tests.sort_by(|(left, ..), (right, ..)| right.total_cmp(left));
+
+    println!("\nThe slowest tests, with the time that they have waited for others:");
+    for (seconds, executable, test) in tests.iter().take(SLOWEST) {
+        println!("{seconds:>7.1} s  {executable} {test}");
+    }
 }
 
 /// The flaky tests, the failures and the counts.
