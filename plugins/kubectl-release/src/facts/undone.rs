@@ -42,9 +42,14 @@ impl UndoneUpgrade {
     }
 }
 
-/// What was wrong in the last run of an image, whether or not that run got a verdict.
-pub(crate) fn find_cause(member: &Snapshot, image_tag: &str) -> Option<String> {
-    last_problem(find_release(member, image_tag)?).map(str::to_owned)
+/// What was wrong in the last run of an image, whether or not that run got a verdict. A run that
+/// had ended before `since` belongs to an earlier attempt, whose cause may have been corrected.
+pub(crate) fn find_cause(member: &Snapshot, image_tag: &str, since: Timestamp) -> Option<String> {
+    let release = find_release(member, image_tag)?;
+    if last_activation(release)?.end_time.as_ref().is_some_and(|end| end.0 < since) {
+        return None;
+    }
+    last_problem(release).map(str::to_owned)
 }
 
 /// The Release that has run an image last.
@@ -127,8 +132,9 @@ mod tests {
     ) {
         let snapshot = undone(verdict, condition);
 
-        assert_eq!(find_cause(&snapshot, "sha-bad").as_deref(), expected);
-        assert_eq!(find_cause(&snapshot, "sha-good"), None);
+        assert_eq!(find_cause(&snapshot, "sha-bad", at(890)).as_deref(), expected);
+        assert_eq!(find_cause(&snapshot, "sha-bad", at(1010)), None);
+        assert_eq!(find_cause(&snapshot, "sha-good", at(890)), None);
         let upgrade = UndoneUpgrade::find(&snapshot, at(NOW));
         assert_eq!(upgrade.map(|upgrade| upgrade.cause).as_deref(), expected);
     }

@@ -239,6 +239,41 @@ async fn the_jobs_cope_with_people_and_with_the_rest_of_the_chart(
     pipelines.play("no-operator").await
 }
 
+#[rstest]
+#[tokio::test]
+async fn a_failed_or_killed_job_ends_with_what_to_do(
+    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
+) -> Result<()> {
+    let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
+    try_join_all(["failures", "killed"].map(|name| pipelines.play(name))).await.map(drop)
+}
+
+#[rstest]
+#[case::nothing(" \n", Some(&[][..]))]
+#[case::lines("-f a \\\n  -f b\n-f c\\\nd", Some(&["-f", "a", "-f", "b", "-f", "cd"][..]))]
+#[case::quotes(r#"'a b'"c d" '' "it's" e\ f"#, Some(&["a bc d", "", "it's", "e f"][..]))]
+#[case::escapes(r#""a={\"b\":1}" "c\.d\\" 'e\'"#, Some(&[r#"a={"b":1}"#, r"c\.d\", r"e\"][..]))]
+#[case::comments("a#b # it's\nc", Some(&["a#b", "c"][..]))]
+#[case::no_expansion("$(date) \"$HOME\" * ~", Some(&["$(date)", "$HOME", "*", "~"][..]))]
+#[case::open_single_quote("'a", None)]
+#[case::open_double_quote("\"a", None)]
+#[tokio::test]
+async fn helm_args_are_split_as_a_shell_splits_them(
+    #[case] text: &str,
+    #[case] expected: Option<&[&str]>,
+) -> Result<()> {
+    let script =
+        r#"source "$0" && split_words "$1" && for word in "${words[@]}"; do echo "$word"; done"#;
+    let mut bash = Command::new("bash");
+    let ran = bash.args(["-c", script]).arg(top("plugins/actions/deploy/words.sh")).arg(text);
+    let ran = ran.output().await?;
+
+    let printed = String::from_utf8(ran.stdout)?;
+    let words: Vec<_> = printed.lines().collect();
+    assert_eq!(ran.status.success().then_some(&words[..]), expected);
+    Ok(())
+}
+
 #[tokio::test]
 async fn needs_keda_the_jobs_account_can_deploy_a_scaledobject() -> Result<()> {
     let pipelines = Pipelines::start(Major::Four, &[]).await?;

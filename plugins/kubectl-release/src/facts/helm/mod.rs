@@ -11,6 +11,7 @@ pub mod record;
 mod refusal;
 mod release;
 pub mod review;
+pub mod undo;
 
 pub use self::{
     chart::ChartImage,

@@ -43,6 +43,29 @@ pub struct DeployArgs {
     /// to check that it may. After Helm, add --wait to learn whether the version is healthy
     #[arg(long, conflicts_with_all = ["hold", "force", "reason"])]
     pub by_helm: bool,
+    /// In the check before Helm, also stop if this Helm release is locked. With -o json, print the
+    /// revision that an undo must return to
+    #[arg(long, value_name = "NAME", requires_all = ["by_helm", "dry_run"])]
+    pub helm_release: Option<String>,
+    /// Let the check pass if the Helm release has been locked for this long. The job must then roll
+    /// back to that revision first
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "helm_release")]
+    pub unlock_after: Option<Duration>,
+    /// After Helm or the wait has failed, say why, what runs now, and what to do next
+    #[arg(long, requires = "by_helm", conflicts_with_all = ["wait", "dry_run"])]
+    pub explain: bool,
+    /// How long the job has run. The explanation ignores what has failed before that
+    #[arg(
+        long,
+        value_name = "DURATION",
+        value_parser = duration::parse,
+        default_value = "1h",
+        requires = "explain"
+    )]
+    pub since: Duration,
+    /// Begin the explanation with the end of the failed container's log, if the operator has kept it
+    #[arg(long, requires = "explain")]
+    pub logs: bool,
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,

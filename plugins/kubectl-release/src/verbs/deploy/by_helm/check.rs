@@ -1,50 +1,43 @@
-//! `deploy --by-helm`: the two steps of a CI job around its `helm upgrade`. They only read.
+//! The check before Helm runs.
 //!
-//! The check must let a commit pass that repairs the workload, so it stops only for what a person
-//! or an earlier try has decided. The wait exits with 3 only if the job should undo its upgrade.
-
-use std::time::Duration;
+//! It must let a commit pass that repairs the workload, so it stops only for what a person or an
+//! earlier try has decided.
 
 use belay_api::{NextStep, annotations::AnnotationKey, shell::quote};
 use belay_engine::{advice::Suggestion, plan::HelmForecast};
-use tokio::time::Instant;
 
-use super::{
-    args::DeployArgs,
-    follow::{WAIT_FOR_ANSWER, until_healthy},
-    members_of,
-    readings::Readings,
-    refusal::steps_to_end_holds,
-};
+use super::{release, stop};
 use crate::{
     Error, Exit, Session,
-    cli::change::DryRun,
     facts::{
-        plan::{Awaited, Members},
+        plan::Members,
         snapshot::{Fact, Snapshot},
     },
     read::SnapshotParts,
-    verbs::target::Target,
+    verbs::{
+        deploy::{args::DeployArgs, members_of, refusal::steps_to_end_holds},
+        target::Target,
+    },
 };
 
 pub(super) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    match (args.change.dry_run, args.wait) {
-        (DryRun::None, Some(timeout)) => Box::pin(wait(timeout, args, session)).await,
-        (DryRun::None, None) => {
-            Err(Error::usage("--by-helm needs --dry-run before Helm runs, or --wait afterwards"))
-        }
-        _ => {
-            let remark = Box::pin(check(args, session)).await?;
-            let DeployArgs { name, tag, .. } = args;
-            session.out.print_notes(remark.map(|remark| format!("note: {remark}")))?;
-            session.out.print_note(format!("Helm may deploy {tag} to {name}"))?;
-            Ok(Exit::Done)
-        }
+    let remark = check_target(args, session).await?;
+    session.out.print_notes(remark.map(|remark| format!("note: {remark}")))?;
+
+    // This comes last, because it may tell the job to roll back, which nothing must refuse then.
+    if let Some(name) = &args.helm_release {
+        release::check(name, args, session).await?;
     }
+
+    session.out.print_note(format!("Helm may deploy {} to {}", args.tag, args.name))?;
+    Ok(Exit::Done)
 }
 
 /// Fails unless Helm may deploy the tag. Returns a remark if not everything could be checked.
-async fn check(args: &DeployArgs, session: &mut Session<'_>) -> Result<Option<String>, Error> {
+async fn check_target(
+    args: &DeployArgs,
+    session: &mut Session<'_>,
+) -> Result<Option<String>, Error> {
     let cluster = session.cluster()?;
     let parts = SnapshotParts { surroundings: true, ..SnapshotParts::for_plan() };
     let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
@@ -77,10 +70,6 @@ async fn check(args: &DeployArgs, session: &mut Session<'_>) -> Result<Option<St
         ));
     }
     Ok(remark)
-}
-
-fn stop(args: &DeployArgs, why: &str) -> Error {
-    Error::other(format!("Helm must not deploy {} to {}: {why}", args.tag, args.name))
 }
 
 fn check_migration(target: &Target, members: Members<'_>, args: &DeployArgs) -> Result<(), Error> {
@@ -129,49 +118,14 @@ fn check_holds(target: &Target, members: Members<'_>, args: &DeployArgs) -> Resu
 }
 
 fn blocked(names: &[String], members: Members<'_>, args: &DeployArgs) -> Error {
-    let blocking = members.all.iter().filter(|member| names.contains(&member.name));
-    let allow =
-        |member: &Snapshot| member.command(Suggestion::for_version(NextStep::Allow, &args.tag));
-    let commands: Vec<_> = blocking.map(allow).collect();
-
+    let steps = steps_to_allow(names, members, &args.tag);
     stop(args, &format!("{} is blocked, because it has failed or was rolled back", args.tag))
-        .with_hint(format!(
-            "to try it once more, run this job again after: {}",
-            commands.join(" && ")
-        ))
+        .with_hint(format!("to try it once more, run this job again after: {steps}"))
 }
 
-async fn wait(
-    timeout: Duration,
-    args: &DeployArgs,
-    session: &mut Session<'_>,
-) -> Result<Exit, Error> {
-    let deadline = Instant::now() + timeout;
-    let cluster = session.cluster()?;
-    let parts = SnapshotParts::for_plan();
-    let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
-    // Helm may have created the workload a moment ago.
-    if snapshot.status().is_none() {
-        Readings::new(&cluster, &snapshot, timeout.min(WAIT_FOR_ANSWER)).next().await;
-    }
-
-    let target = Target::read(&args.name, parts, session).await?;
-    target.snapshot.require_members()?;
-    let members = members_of(&target.snapshot, &target, session.out.now());
-    let awaited = Awaited { version: &args.tag, image_tag: &args.tag, request: None };
-    for member in members.all {
-        if let HelmForecast::Unjudged(why) = members.preview_for_helm(member, &args.tag) {
-            let message = format!("Belay cannot judge {} on {}: {why}", args.tag, member.name);
-            return Err(Error::other(message).with_hint(member.command(NextStep::Why)));
-        }
-        if !members.has_tag(member, awaited) {
-            session.out.print_note(format!(
-                "{} is not set to {} after the upgrade, so its chart and its image do not match",
-                member.name, args.tag
-            ))?;
-            session.out.print_note(format!("hint: {}", member.command(NextStep::History)))?;
-            return Ok(Exit::Bad);
-        }
-    }
-    until_healthy(&target, awaited, deadline, args, session).await
+/// The commands that lift the block of a tag on the members with these names.
+pub(super) fn steps_to_allow(names: &[String], members: Members<'_>, tag: &str) -> String {
+    let blocking = members.all.iter().filter(|member| names.contains(&member.name));
+    let allow = |member: &Snapshot| member.command(Suggestion::for_version(NextStep::Allow, tag));
+    blocking.map(allow).collect::<Vec<_>>().join(" && ")
 }
