@@ -14,15 +14,6 @@ off, warn, deny or keep. YAML reads a bare `off` as false, and `--reuse-values` 
 ^(helm$|terraform-provider-helm|pulumi-resource-kubernetes)
 {{- end -}}
 
-{{/* The API version of mutating policies, or nothing if the cluster does not list them. */}}
-{{- define "belay.mutatingPolicyApi" -}}
-{{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" -}}
-admissionregistration.k8s.io/v1
-{{- else if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1beta1/MutatingAdmissionPolicy" -}}
-admissionregistration.k8s.io/v1beta1
-{{- end -}}
-{{- end -}}
-
 {{/*
 CEL: the images in the list `.key` of the JSON text `.json`. Like the operator, it keeps only what follows the last slash,
 because a webhook may have sent an image to a mirror.
@@ -131,7 +122,7 @@ variables:
   expression: >-
     string(variables.isUpdated && '{{ $prefix }}/container' in variables.annotations ? variables.annotations['{{ $prefix }}/container']
       : variables.annotations[?'{{ $prefix }}/followed'].orValue('')).replace('init:', '').findAll('[^, ]+')
-# `helm upgrade --force` removes the operator's annotations, but not its entry in managedFields.
+# There is no list after `helm upgrade --force`, or after an update by 0.9.0. The operator's entry in managedFields stays.
 - name: applied
   expression: >-
     dyn(oldObject).metadata.?managedFields.orValue([]).filter(entry, entry.?manager.orValue('') == {{ .Values.fieldManager | toJson }})
@@ -145,19 +136,18 @@ variables:
 # After a container's rename, or a restore without managedFields, any container may be the followed one.
 - name: guarded
   expression: "size(variables.known) == 0 && variables.isUpdated ? variables.before.containers : variables.known"
-- name: mark
-  expression: string(variables.annotations[?'{{ $prefix }}/helm-upgrade'].orValue(''))
 - name: isChecked
   expression: "'{{ $prefix }}/checked' in variables.upcoming"
-# If the last upgrade and its rollback both write the annotation `checked`, a write without it has forgotten belay.
-- name: mayBeBelays
-  expression: variables.isChecked || !variables.mark.contains('"checked":true')
+# The mark is only for Helm. If the last upgrade and its rollback both write `checked`, a write without it has forgotten belay.
+- name: mark
+  expression: >-
+    variables.annotations[?'{{ $prefix }}/helm-upgrade'].optMap(mark,
+      variables.isHelm && (variables.isChecked || !mark.contains('"checked":true')) ? string(mark) : '').orValue('')
 # What belay has let pass. The mark's list also has what the rollback of that upgrade restores, and the operator empties it.
 - name: unguarded
   expression: >-
-    !variables.isHelm
-    ? {{ include "belay.imageList" (dict "json" (printf "string(variables.upcoming[?'%s/piped'].orValue(''))" $prefix) "key" "accepted") }}
-    : variables.mayBeBelays ? {{ include "belay.imageList" (dict "json" "variables.mark" "key" "unguarded") }} : []
+    variables.isHelm ? {{ include "belay.imageList" (dict "json" "variables.mark" "key" "unguarded") }}
+    : {{ include "belay.imageList" (dict "json" (printf "string(variables.upcoming[?'%s/piped'].orValue(''))" $prefix) "key" "accepted") }}
 - name: hasNoPostRenderer
   expression: >-
     [variables.annotations, variables.upcoming, variables.ofPods].exists(settings, settings[?'{{ $prefix }}/post-renderer'].orValue('') == 'none')
@@ -170,14 +160,12 @@ variables:
       && !(variables.hasNoPostRenderer
         && {{ include "belay.repository" "new.image" }}
         != {{ include "belay.repository" "old.image" }})))
+{{- if $denies }}
 - name: ranAtStart
-  expression: >-
-    {{ include "belay.imageList" (dict "json" "variables.mark" "key" "keeps") }}
+  expression: {{ include "belay.imageList" (dict "json" "variables.mark" "key" "keeps") }}
 # What the last upgrade with belay, or its rollback, may write.
 - name: restorable
-  expression: >-
-    variables.ranAtStart + {{ include "belay.imageList" (dict "json" "variables.mark" "key" "images") }}
-{{- if $denies }}
+  expression: variables.ranAtStart + {{ include "belay.imageList" (dict "json" "variables.mark" "key" "images") }}
 - name: isAtomic
   expression: variables.mark.contains('"atomic":true')
 # A policy has no clock, but the API server has already put the time of this write into managedFields. An upgrade that cannot
@@ -190,8 +178,8 @@ variables:
 # After an update, a rollback is meant to take that update back.
 - name: mayUndo
   expression: >-
-    variables.isHelm && variables.mayBeBelays && (variables.isDuringUpgrade || size(variables.guarded) == 0
-      || variables.guarded.exists(old, {{ include "belay.isListed" (dict "list" "variables.ranAtStart" "image" "old.image") }}))
+    variables.isDuringUpgrade || size(variables.guarded) == 0
+    || variables.guarded.exists(old, {{ include "belay.isListed" (dict "list" "variables.ranAtStart" "image" "old.image") }})
 - name: excused
   expression: >-
     variables.changed.filter(old, variables.mayUndo

@@ -6,7 +6,10 @@ helmGuard=deny: keeps the running image only in a write that undoes an upgrade w
 Without this policy, the older image starts, and the operator replaces it.
 */ -}}
 {{- $mode := include "belay.helmGuard" . }}
-{{- $api := include "belay.mutatingPolicyApi" . }}
+{{- $api := "" }}
+{{- range list "admissionregistration.k8s.io/v1beta1" "admissionregistration.k8s.io/v1" }}
+{{- if $.Capabilities.APIVersions.Has (print . "/MutatingAdmissionPolicy") }}{{ $api = . }}{{ end }}
+{{- end }}
 {{- if or (eq $mode "keep") (and (eq $mode "deny") $api) }}
 {{- if not $api }}
 {{- fail "helmGuard=keep needs MutatingAdmissionPolicy of admissionregistration.k8s.io/v1 or v1beta1, which this cluster does not serve: use Kubernetes 1.36, or enable that feature gate and v1beta1 on 1.34 or 1.35, or set helmGuard=deny. For `helm template`, add --api-versions admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{Cluster, operator::chart, wait};
 
-/// The prefix of every message of the guard.
+/// How the guard's message about a changed image starts.
 pub const MESSAGE: &str = "Belay updates the image of container";
 
 /// How the warning of `helmGuard=keep` starts.

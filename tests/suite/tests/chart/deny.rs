@@ -153,39 +153,36 @@ fn printed<'r>(refusal: &'r str, start: &str) -> Result<&'r str> {
     command.with_context(|| format!("no {start:?} in {refusal}"))
 }
 
-/// The revision that the rollback wants has 1.0.0, whichever version ran in its time.
 #[rstest]
-#[case::of_the_chart(Way::Helm3, None)]
-#[case::updated(Way::Helm3, Some("1.0.1"))]
-#[case::exhaustive_client_side(Way::ClientSide, Some("1.0.1"))]
-#[case::exhaustive_server_side(Way::ServerSide, Some("1.0.1"))]
+#[case::helm_3(Way::Helm3)]
+#[case::exhaustive_client_side(Way::ClientSide)]
+#[case::exhaustive_server_side(Way::ServerSide)]
 #[tokio::test(flavor = "multi_thread")]
-async fn the_printed_way_finishes_a_rollback_after_an_update(
-    #[case] way: Way,
-    #[case] earlier_update: Option<&str>,
-) -> Result<()> {
+async fn the_printed_way_finishes_a_rollback_after_an_update(#[case] way: Way) -> Result<()> {
     let story = Story::start("accidents", way, "deny").await?;
-    if let Some(tag) = earlier_update {
-        story.update(tag).await?;
-    }
     story.says("upgrade web CHART BELAY --set=motd=bad").await?;
-    story.update("1.0.2").await?;
-    story.update("1.0.3").await?;
+    story.update("1.0.1").await?;
 
     let refused = story.helm("rollback web").await?.stderr;
-    story.rests_on("1.0.3").await?;
+    let why = printed(&refused, "kubectl release ")?;
     // The story adds the namespace itself.
-    let way_back = printed(&refused, "kubectl release ")?;
-    let way_back = way_back.replace(&format!(" -n {}", story.bed.namespace), "");
-    story.plugin(&format!("{way_back} --yes --wait")).await?;
-    let rollback = printed(&refused, "helm rollback ")?.replace("REVISION", "1");
-    story.says(&format!("rollback {rollback}")).await?;
+    let said = story.plugin(&why.replace(&format!(" -n {}", story.bed.namespace), "")).await?;
+    ensure!(said.contains("1.0.1"), "{said}");
 
-    story.blocks("1.0.3").await?;
-    story.runs(earlier_update.unwrap_or("1.0.0")).await?;
+    let get = printed(&refused, "helm get ")?.replace("NAME", "web").replace(" N ", " 1 ");
+    let values = tempfile::NamedTempFile::new()?;
+    fs::write(&values, story.helm(&format!("get {get}")).await?.ok()?)?;
+    let flags = format!(
+        "--post-renderer{} --reset{} -f {}",
+        printed(&refused, "--post-renderer")?,
+        printed(&refused, "--reset")?,
+        values.path().display()
+    );
+    story.says(&format!("upgrade web CHART {flags}")).await?;
+
+    story.rests_on("1.0.1").await?;
     story.has_motd("first").await?;
-    story.bed.push("1.0.4").await?;
-    story.runs("1.0.4").await
+    story.update("1.0.2").await
 }
 
 #[rstest]

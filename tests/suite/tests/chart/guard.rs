@@ -1,7 +1,7 @@
 //! `helmGuard`: which writes the API server refuses, and that the post-renderer repairs each
 //! refusal.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::{
     guard::{KEPT, MESSAGE, switch_to},
@@ -323,6 +323,10 @@ async fn exhaustive_keep_holds_only_followed_images_and_only_against_helm(
     for (manager, annotations, image, expected, is_told) in rows {
         let ended = send(&format!("replace --field-manager={manager}"), annotations, image).await?;
         assert_eq!((&*ended.stdout, ended.stderr.contains(KEPT)), (expected, is_told), "{ended:?}");
+        if is_told {
+            let workload = format!("{}/till", kind.to_lowercase());
+            check_message(&ended.stderr, &workload, &bed.namespace, FLAG)?;
+        }
     }
     Ok(())
 }
@@ -370,6 +374,74 @@ async fn the_annotations_that_helm_writes_count() -> Result<()> {
         let error = api.replace(&name, &by("helm"), &deployment(own, tag)?).await.err();
         let asks = error.as_ref().map(|error| error.to_string().contains("--post-renderer belay"));
         assert_eq!(asks, is_refused.then_some(true), "row {number}: {error:?}");
+    }
+    Ok(())
+}
+
+const FLAG: &str = "`--post-renderer belay`";
+
+/// Checks the guard's message in what kubectl has printed. `way` is a part of its way through.
+fn check_message(printed: &str, workload: &str, namespace: &str, way: &str) -> Result<()> {
+    // The API server puts its own words first.
+    let start = printed.find("Belay ").with_context(|| format!("no message in {printed:?}"))?;
+    let message = printed[start..].trim_end();
+
+    let why = format!("`kubectl release why {workload} -n {namespace}`");
+    ensure!(message.contains(way) && message.contains(&why), "{message}");
+    ensure!(!message.contains('\n') && !message.contains("helm rollback"), "{message}");
+
+    let length = message.replace(workload, "").replace(namespace, "").replace("web:2", "").len();
+    ensure!(length <= 300, "{length} characters beside names: {message}");
+    Ok(())
+}
+
+#[rstest]
+#[case::deny("deny", &[
+    ("helm", "", FLAG),
+    ("helm", "none", FLAG),
+    ("terraform-provider-helm_v3.1.2_x5", "", FLAG),
+    ("HashiCorp", "", "`ignore_changes`"),
+    ("kubectl-client-side-apply", "", "< FILE | kubectl apply"),
+    ("kubectl-replace", "", "< FILE | kubectl replace"),
+])]
+#[case::warn("warn", &[("helm", "", FLAG)])]
+#[tokio::test]
+async fn each_message_is_one_short_line_with_a_way_through(
+    #[case] mode: &str,
+    #[case] writers: &[(&str, &str, &str)],
+) -> Result<()> {
+    let bed = guarded(mode).await?;
+    let send = async |words: &str, annotations: &Value, of_pods: &Value, image: &str| {
+        let deployment = json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": { "name": "web", "annotations": annotations },
+            "spec": { "replicas": 0, "selector": { "matchLabels": { "a": "b" } }, "template": {
+                "metadata": { "labels": { "a": "b" }, "annotations": of_pods },
+                "spec": { "containers": [{ "name": "app", "image": image }] },
+            }},
+        });
+        let sent = bed.wait("a write that meets no other", || async {
+            let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
+            let kubectl = kubectl.args(["-n", &bed.namespace, "--filename=-"]);
+            let ended = kubectl.input(deployment.to_string()).run().await?;
+            ensure!(!ended.stderr.contains("the object has been modified"), "{ended:?}");
+            Ok(ended)
+        });
+        sent.await
+    };
+
+    for (manager, post_renderer, way) in writers {
+        let settings = json!({ "belay.dev/repo": "a/b", "belay.dev/post-renderer": post_renderer });
+        let mut updated = settings.clone();
+        updated["belay.dev/release"] = "r".into();
+
+        // The first write changes the image, and the second removes the copies of the settings.
+        for (annotations, image) in [(&settings, "web:1"), (&json!({}), "web:2")] {
+            send("replace --force", &updated, &settings, "web:2").await?.ok()?;
+            let replace = format!("replace --field-manager={manager}");
+            let ended = send(&replace, annotations, &settings, image).await?;
+            check_message(&ended.stderr, "deployment/web", &bed.namespace, way)?;
+        }
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 //! where Helm runs, on who starts the rollback, or on whether the operator is up.
 
 use anyhow::{Result, ensure};
-use belay_suite::operator::support::target;
+use belay_suite::{guard::MESSAGE, operator::support::target};
 use rstest::rstest;
 
 use crate::story::{Story, Way};
@@ -214,7 +214,7 @@ async fn a_rollback_on_purpose_stays(#[case] steps: &[&str], #[case] rollback: &
     }
 
     let said = story.says(rollback).await?;
-    let command = format!("`kubectl release rollback web -n {}`", story.bed.namespace);
+    let command = format!("`kubectl release rollback deployment/web -n {}`", story.bed.namespace);
     ensure!(said.contains(&command), "{said}");
     story.blocks("1.0.1").await?;
     story.runs("1.0.0").await
@@ -239,7 +239,7 @@ async fn needs_pod_the_guard_closes_after_an_accepted_image(#[case] way: Way) ->
 
     // That revision has the accepted image.
     let again = story.helm("rollback web 4").await?;
-    ensure!(again.stderr.contains("Helm must not change it"), "{again:?}");
+    ensure!(again.stderr.contains(MESSAGE), "{again:?}");
     story.rests_on("1.3.1").await
 }
 
