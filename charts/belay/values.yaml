@@ -94,8 +94,8 @@ admissionPolicy:
   # If a mutating webhook edits one of Belay's updates, the policies reject the update. List here what your webhooks
   # change.
   allowMutations:
-    # Prefixes of annotation keys on the workload or its pod template, such as autopilot.gke.io/.
-    annotations: []
+    # Prefixes of annotation keys on the workload or its pod template. The default is for GKE Autopilot.
+    annotations: [autopilot.gke.io/]
     # Prefixes of label keys on the workload or its pod template.
     labels: []
     # Fields of the pod's spec, such as tolerations.
