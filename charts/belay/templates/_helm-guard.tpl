@@ -69,6 +69,7 @@ An error in any expression lets the write pass. So nothing here may fail on a mi
 {{- define "belay.helmWrites" -}}
 {{- $prefix := .Values.annotationPrefix }}
 {{- $helm := include "belay.helmManagers" . }}
+{{- $manager := "request.?options.?fieldManager.orValue('')" }}
 {{- $denies := eq (include "belay.helmGuard" .) "deny" -}}
 # A fault in this policy must not stop anybody's deployments.
 failurePolicy: Ignore
@@ -81,17 +82,24 @@ matchConstraints:
     resources: [{{ .resource }}]
   {{- end }}
 matchConditions:
-# belay and doctor find conflicts by dry runs under these names. HashiCorp is Terraform's provider for Kubernetes.
+# belay and doctor find conflicts by dry runs under these names.
+- name: not-a-dry-run
+  expression: "!request.?dryRun.orValue(false)"
+# Terraform's provider for Kubernetes sends no field manager. The API server has already recorded its write as HashiCorp's.
 - name: writes-a-whole-manifest
   expression: >-
-    !request.?dryRun.orValue(false) && request.?options.?fieldManager.orValue('')
-      .matches('{{ $helm }}{{ if $denies }}|^(kubectl(-client-side-apply|-replace)?|HashiCorp)${{ end }}')
+    {{- if $denies }}
+    {{ $manager }}.matches('{{ $helm }}|^kubectl(-client-side-apply|-replace)?$')
+    || {{ $manager }} in ['', 'HashiCorp'] && dyn(object).metadata.?managedFields.orValue([]).exists(new, new.manager == 'HashiCorp'
+      && !dyn(oldObject).metadata.?managedFields.orValue([]).exists(old, old.manager == new.manager && old.?time == new.?time))
+    {{- else }}
+    {{ $manager }}.matches('{{ $helm }}')
+    {{- end }}
 {{- if $denies }}
 # Only an export of the live workload has this annotation, and whoever edits one sees the running image.
 - name: not-an-edited-export
   expression: >-
-    request.?options.?fieldManager.orValue('') != 'kubectl-replace'
-    || !('{{ $prefix }}/release' in object.metadata.?annotations.orValue({}))
+    {{ $manager }} != 'kubectl-replace' || !('{{ $prefix }}/release' in object.metadata.?annotations.orValue({}))
 {{- end }}
 # doctor finds the guard by name, and reads the annotation prefix from this condition.
 - name: followed
@@ -113,8 +121,10 @@ variables:
   expression: {{ include "belay.podTemplate" "object" }}.?metadata.?annotations.orValue({})
 - name: written
   expression: variables.after.containers + variables.after.?initContainers.orValue([])
+- name: manager
+  expression: {{ $manager }}
 - name: isHelm
-  expression: request.options.fieldManager.matches('{{ $helm }}')
+  expression: variables.manager.matches('{{ $helm }}')
 - name: isUpdated
   expression: "'{{ $prefix }}/release' in variables.annotations"
 # The operator renews `followed` only with an image, so a person's list comes first. A name is unique in its pod, even without `init:`.

@@ -35,15 +35,15 @@ spec:
   - name: way
     expression: >-
       {{- if eq $mode "deny" }}
-      request.options.fieldManager == 'HashiCorp'
-      ? 'So add the image to `ignore_changes` in the `lifecycle` of this resource. '
+      variables.manager in ['', 'HashiCorp']
+      ? 'So add the image to `ignore_changes` in the `lifecycle` of this resource. If you did, plan again. '
       : !variables.isHelm
       ? 'So pass the manifests through belay: `belay --kube-context CONTEXT -n ' + request.namespace + ' < FILE | kubectl '
-        + (request.options.fieldManager == 'kubectl-replace' ? 'replace' : 'apply')
+        + (variables.manager == 'kubectl-replace' ? 'replace' : 'apply')
         + ' --context CONTEXT -n ' + request.namespace + ' -f -`. If you did, run that again. '
       : variables.hasNoPostRenderer
       ? 'So give Helm that image, or `--post-renderer belay`. To end the updates, run `kubectl release leave ' + variables.workload + '`. '
-      : request.options.fieldManager != 'helm'
+      : variables.manager != 'helm'
       ? 'So set `postrender` to the program belay, like `--post-renderer belay` for Helm. Give belay this cluster and `--namespace='
         + request.namespace + '`. '
       : 'So run `helm upgrade` with `--post-renderer belay`. To finish a rollback, add `--reset-values` and the values from'

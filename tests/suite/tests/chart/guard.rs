@@ -436,11 +436,12 @@ async fn each_message_is_one_short_line_with_a_way_through(
         updated["belay.dev/release"] = "r".into();
 
         // The first write changes the image, and the second removes the copies of the settings.
-        for (annotations, image) in [(&settings, "web:1"), (&json!({}), "web:2")] {
+        for (annotations, image) in [(&settings, "web:1"), (&json!({ "team": "a" }), "web:2")] {
             send("replace --force", &updated, &settings, "web:2").await?.ok()?;
             let replace = format!("replace --field-manager={manager}");
             let ended = send(&replace, annotations, &settings, image).await?;
-            check_message(&ended.stderr, "deployment/web", &bed.namespace, way)?;
+            check_message(&ended.stderr, "deployment/web", &bed.namespace, way)
+                .with_context(|| format!("{manager} writes {image}"))?;
         }
     }
     Ok(())
