@@ -83,13 +83,15 @@ impl<'v> Package<'v> {
             Component::ArgoCd => (&["argocd-cli", "redis-server==8.8.0"], "3.4.3", None),
             Component::Tools => (
                 &[
-                    "helmfile",
+                    "opentofu",
                     "ansible==13.4.0",
+                    "helmfile==1.5.2",
                     "kustomize==5.8.1",
-                    "opentofu==1.11.5",
                     "terraform-provider-helm==3.1.2",
+                    "terraform-provider-kubernetes==3.1.0",
+                    "terraform-provider-local==2.9.0",
                 ],
-                "1.5.2",
+                "1.11.5",
                 None,
             ),
             // The channel has no standard library for macOS in the pinned version of Rust.

@@ -26,7 +26,7 @@ pub enum Component {
     ArgoCd,
     /// krew, which installs the plugin, and the validator of its manifests.
     Krew,
-    /// helmfile, kustomize, Ansible, and OpenTofu with its Helm provider. Only prebuilt.
+    /// helmfile, kustomize, Ansible, and OpenTofu with three providers. Only prebuilt.
     Tools,
     /// A Rust compiler with the standard libraries of macOS and Windows. Only prebuilt.
     Cross,

@@ -1,20 +1,24 @@
-//! The recipes of `helm.md`, with the real tools. Each installs a release, then upgrades it after
-//! the operator has changed the image, and then with another tag, whose warning its user must see.
+//! The recipes of `tools.md`, with the real tools.
 
 use std::fs;
 
 use anyhow::{Context as _, Result};
 use belay_components::Binary;
 use belay_suite::helms::{Major, belay};
-use belay_testkit::Cluster;
+use belay_testkit::{
+    Cluster,
+    cluster::{Options, PrivateCluster},
+};
 use rstest::rstest;
 
 use super::{
+    bed::Bed,
     page::Page,
     session::{Session, top},
+    stories::read,
 };
 
-/// Files of a recipe, each with words that only its block in the page has.
+/// Files of a recipe, each with words that find its block in the page.
 const FILES: [(&str, &str); 6] = [
     ("helmfile.yaml", "helmDefaults:"),
     ("kustomized/run.sh", "kustomize build"),
@@ -31,6 +35,52 @@ const PROVIDER: &str = r#"terraform {
   }
 }"#;
 
+/// The blocks that the stories of Terraform use, in the same form.
+const TERRAFORM_BLOCKS: [(&str, &str); 3] = [
+    ("credentials.block", "variable \"token\""),
+    ("post-renderer.block", "resource \"local_sensitive_file\""),
+    ("deployment.block", "provider \"kubernetes\""),
+];
+
+/// The text of the page's first block that has these words.
+fn find_block(words: &str) -> Result<String> {
+    let page = fs::read_to_string(top("docs/reference/rules/tools.md"))?;
+    let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(words));
+    let (_language, text) = block
+        .and_then(|block| block.split_once('\n'))
+        .with_context(|| format!("no block has {words}"))?;
+    Ok(text.to_owned())
+}
+
+#[tokio::test]
+async fn terraform_needs_no_kubeconfig_of_the_user() -> Result<()> {
+    // The other recipes play the operator themselves, so the real one needs its own cluster.
+    let private = PrivateCluster::start(Options::default()).await?;
+    let bed = Bed::installed_in(private.cluster, &[]).await?;
+
+    let tofu = private.cluster.components().binary(Binary::Tofu)?;
+    let providers = tofu.with_file_name("../plugins");
+    let mut setup = vec![format!(
+        "```console\n$ TOFU='{}' PROVIDERS='{}'\n```\n",
+        tofu.display(),
+        providers.display()
+    )];
+    for (name, words) in TERRAFORM_BLOCKS {
+        setup.push(format!("```yaml file={name}\n{}```\n", find_block(words)?));
+    }
+    let setup = setup.concat();
+
+    let play = async |name: &str| {
+        let story = read(&["terraform/start", &format!("terraform/{name}")])?;
+        let played = bed.play_parts(name, &[&setup, &story], Major::Three, "").await;
+        played.with_context(|| format!("the story {name}\n{}", bed.trouble()))
+    };
+    tokio::try_join!(play("post-renderer"), play("library-chart"), play("deployment"))?;
+    Ok(())
+}
+
+/// Each recipe installs a release, then upgrades it after the operator has changed the image, and
+/// then with another tag, whose warning its user must see.
 #[rstest]
 #[case::helmfile_3(Major::Three, "true", "helmfile sync")]
 #[case::helmfile_4(Major::Four, "belay install-plugin", "helmfile sync")]
@@ -65,13 +115,9 @@ async fn a_recipe_keeps_the_operators_image_and_shows_a_warning(
     let namespace = cluster.namespace("shop").await?;
     let folder = tempfile::tempdir()?;
     let work = folder.path();
-    let guide =
-        fs::read_to_string(top("docs/reference/rules/tools.md"))?.replace("shop", &namespace);
     fs::create_dir(work.join("kustomized"))?;
     for (name, words) in FILES {
-        let block = guide.split("```").skip(1).step_by(2).find(|block| block.contains(words));
-        let (_, text) = block.and_then(|block| block.split_once('\n')).context(words)?;
-        fs::write(work.join(name), text)?;
+        fs::write(work.join(name), find_block(words)?.replace("shop", &namespace))?;
     }
     fs::write(work.join("provider.tf"), PROVIDER)?;
     std::os::unix::fs::symlink(top("tests/suite/charts/guide"), work.join("chart"))?;
