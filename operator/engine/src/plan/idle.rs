@@ -6,7 +6,7 @@
 
 use super::{
     Plan, Rollout, Step, admit,
-    availability::{healthy_template, stateful_set},
+    availability::{healthy_template, outage_log, stateful_set},
     deploy, failure_log,
     findings::Findings,
     hold_log, saved_file,
@@ -57,6 +57,7 @@ pub(super) fn choose(target: &Target<'_>, upkeep: Upkeep, plan: Plan) -> Plan {
         from_stages,
         hold_log::next_write(target),
         upkeep.save_template,
+        outage_log::next_write(target),
         saved_file::next_write(target),
     ];
     Plan { idle_step: most_urgent_first.into_iter().flatten().next(), ..plan }

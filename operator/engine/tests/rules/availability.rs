@@ -1,11 +1,12 @@
 //! A workload that loses its availability after the bake.
 
-use belay_api::{annotations::AnnotationKey, conditions::find};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, conditions::find};
 use belay_engine::{
     history::{condition, open_activation},
     judge::{Availability, KindFacts, PodFacts, StatefulSetFacts},
     notification::{Chat, EventKind, Format, NotificationBody},
     observed::{Fact, WorkloadFacts},
+    stored::outage_log::{LoggedOutage, MAX_LOGGED_OUTAGES},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use rstest::rstest;
@@ -585,4 +586,27 @@ fn a_failed_version_that_stays_and_serves_nothing_raises_an_alarm() {
     assert_eq!(outage_news(&mut case, HOUR), ["Unavailable v1.0.0 v1.1.0"]);
     case.set_available(true);
     assert_eq!(outage_news(&mut case, HOUR), ["Available v1.0.0 v1.1.0"]);
+}
+
+#[test]
+fn a_release_remembers_the_last_outages_with_their_times_and_causes() {
+    let mut case = baked();
+    let mut times = Vec::new();
+    for _ in 0..=MAX_LOGGED_OUTAGES {
+        case.set_available(false);
+        let alarm = at(case.now + 60);
+        case.settle(600);
+        case.set_available(true);
+        case.settle(10);
+        times.push((alarm, Some(at(case.now))));
+    }
+
+    let releases = case.releases().iter();
+    let outages: Vec<_> = releases
+        .flat_map(|release| LoggedOutage::all_from_release(release, &AnnotationPrefix::default()))
+        .collect();
+
+    let logged: Vec<_> = outages.iter().map(|outage| (outage.start, outage.end)).collect();
+    assert_eq!(logged, times[1..]);
+    assert!(outages.iter().all(|outage| outage.cause.contains("web-serving-0")), "{outages:?}");
 }

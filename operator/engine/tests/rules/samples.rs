@@ -44,6 +44,7 @@ const FILES: &[(&str, &str)] = &files![
     "d819710",
     "7dbeedd",
     "mark-without-start",
+    "outage-log",
 ];
 
 pub(crate) fn samples() -> impl Iterator<Item = (&'static str, Sample)> {

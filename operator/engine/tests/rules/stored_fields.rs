@@ -11,8 +11,8 @@ use belay_engine::stored::{
     comparison::Comparison, deploy::DeployRequest, digests::Digests, failure_log::FailureLog,
     healthy_template::HealthyTemplate, held::SettingsCopy, held_by::HoldRecord,
     helm_upgrade::UpgradeMark, hold_log::LoggedHold, journal::Journal, migration::MigrationRecord,
-    pause_owner::PauseClaim, piped::Piped, run_causes::Cause, saved_status::StatusCopy,
-    sightings::Sightings,
+    outage_log::LoggedOutage, pause_owner::PauseClaim, piped::Piped, run_causes::Cause,
+    saved_status::StatusCopy, sightings::Sightings,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -140,6 +140,7 @@ fn read(stored: &Stored, value: &Value) -> Option<Value> {
         AnnotationKey::HoldLog => through::<Vec<LoggedHold>>(value),
         AnnotationKey::Journal => through::<Journal>(value),
         AnnotationKey::Migration => through::<MigrationRecord>(value),
+        AnnotationKey::OutageLog => through::<Vec<LoggedOutage>>(value),
         AnnotationKey::PauseOwner => through::<PauseClaim>(value),
         AnnotationKey::Piped => json!(Piped::parse(text)),
         AnnotationKey::RunCauses => through::<BTreeMap<i64, Cause>>(value),

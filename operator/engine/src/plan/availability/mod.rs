@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `classify` | finds out whether there is an outage |
 //! | `outage_note` | remembers it in the target's status, which raises the alarm |
+//! | `outage_log` | keeps its times and its cause on a Release, for the timeline |
 //! | `release_condition` | stores it in a healthy Release's `Available`, for policies |
 //! | `evidence` | tells a policy whether a followed container is at fault |
 //! | `stalled` | keeps the alarm on if no stage may run |
@@ -16,6 +17,7 @@
 mod classify;
 mod evidence;
 pub(super) mod healthy_template;
+pub(super) mod outage_log;
 pub(super) mod outage_note;
 pub(super) mod release_condition;
 mod stalled;

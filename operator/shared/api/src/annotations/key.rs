@@ -223,6 +223,8 @@ table! {
         Migration = "migration", WrittenByBelay,
         /// On a Release: the last ten holds and freezes that began while it was active.
         HoldLog = "hold-log", WrittenByBelay,
+        /// On a Release: the last ten outages that began while it was active.
+        OutageLog = "outage-log", WrittenByBelay,
         /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
         /// fixed tag: the manifests of its image and the platforms that it lacks. It also lists
         /// later pushes of the same image, and the digest of the migration's image if that is a
