@@ -11,6 +11,9 @@ use kube::core::Status;
 
 use crate::exit::Exit;
 
+/// The reason that kube gives to an answer which is not the API server's. Its message is the body.
+const NOT_A_STATUS: &str = "Failed to parse error data";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
     /// The arguments are invalid, or a required confirmation was not given.
@@ -108,12 +111,17 @@ impl Error {
             (401 | 403, _) => ErrorClass::Forbidden,
             // `AlreadyExists` has the code 409 too, but is not a conflict.
             (409, "Conflict") => ErrorClass::Conflict,
-            (504, _) => ErrorClass::Unreachable,
+            (504, _) | (502 | 503, NOT_A_STATUS) => ErrorClass::Unreachable,
             _ => ErrorClass::Other,
         };
 
         let message = if status.message.is_empty() {
             format!("{attempt}: the server answered {}", status.code)
+        } else if status.reason == NOT_A_STATUS && status.message.trim_start().starts_with('<') {
+            format!(
+                "{attempt}: a gateway answered {} with a web page, in place of the API server",
+                status.code
+            )
         } else {
             status.message.clone()
         };
@@ -291,6 +299,16 @@ mod tests {
         let error = Error::from_status("get it", &status);
         assert_eq!((error.class, error.exit().code()), (class, exit));
         assert_eq!(error.to_string(), format!("Error from server ({reason}): no"));
+    }
+
+    #[rstest]
+    #[case("\n<html><h1>502 Bad Gateway</h1></html>", "get it: a gateway answered 502 with a web")]
+    #[case("no healthy upstream", "no healthy upstream")]
+    fn a_gateways_words_are_quoted_but_not_its_web_page(#[case] body: &str, #[case] start: &str) {
+        let status = Status::failure(body, NOT_A_STATUS).with_code(502);
+        let error = Error::from_status("get it", &status);
+        assert_eq!(error.class, ErrorClass::Unreachable);
+        assert!(error.message.starts_with(start) && !error.message.contains('<'), "{error}");
     }
 
     #[test]

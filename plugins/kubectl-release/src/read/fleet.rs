@@ -2,38 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, reasons::TargetReadyReason};
+use belay_api::{AnnotationPrefix, ReleaseTarget};
 use belay_engine::workload::WorkloadKind;
 use futures::{
     StreamExt as _,
     future::{join_all, try_join_all},
     stream,
 };
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{
-    ResourceExt,
-    api::{DynamicObject, ListParams},
-};
+use kube::{ResourceExt, api::DynamicObject};
 
-use super::{
-    SnapshotParts,
-    api::{api_resource, is_bad_request, selecting, workload_resource},
-};
+use super::api::{api_resource, is_bad_request, selecting, workload_resource};
 use crate::{
     Cluster,
     error::Error,
     facts::{
         helm::{DeclaredImage, HelmRelease},
-        history::rollback_cause,
         live::LiveWorkload,
-        pod_findings::describe_pod_cause,
-        serving::serving_versions,
-        snapshot::{
-            Fact, Fleet, ListedTarget, NamespacedName, Object, Snapshot, UnknownReason, prefix_of,
-        },
-        state::PodCount,
-        summary::TargetSummary,
+        snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Object, UnknownReason, prefix_of},
     },
 };
 
@@ -43,10 +29,6 @@ const MAX_SINGLE_GETS: usize = 8;
 
 /// How many Helm releases are read at once.
 const CONCURRENT_RELEASES: usize = 8;
-
-/// For how many targets a list reads pods or Releases. A release of a whole fleet must not slow it
-/// down.
-const MAX_DETAILED_TARGETS: usize = 20;
 
 /// How much of each target to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,68 +110,6 @@ impl Cluster {
             self.read_charts(&mut fleet.targets, prefix).await;
         }
         Ok(fleet)
-    }
-
-    /// Reads the pods of the targets that lack some or are in a rollout, the worst ones first.
-    pub async fn read_pods_of_unsettled(
-        &self,
-        fleet: &mut Fleet,
-        prefix: Option<&AnnotationPrefix>,
-        now: Timestamp,
-    ) {
-        let mut unsettled = Vec::new();
-        for listed in &mut fleet.targets {
-            listed.details.serving = None;
-            listed.details.pod_cause = None;
-            let assessment = listed.assess(&fleet.operators, now);
-            if assessment.state.is_about_pods()
-                || assessment.pods.is_some_and(PodCount::are_missing)
-                || TargetSummary::from_status(listed.status()).is_unsettled()
-            {
-                unsettled.push((!assessment.has_too_few_pods(), assessment.state, listed));
-            }
-        }
-        unsettled.sort_by_key(|(has_enough_pods, state, _)| (*has_enough_pods, *state));
-
-        let parts = SnapshotParts { pods: true, replica_sets: true, ..SnapshotParts::default() };
-        let mut reads = Vec::new();
-        for (_, _, listed) in unsettled.into_iter().take(MAX_DETAILED_TARGETS) {
-            reads.push(async move {
-                let target = NamespacedName::from_object(&listed.target.value);
-                let snapshot = self.read_snapshot(&target.namespace, &target.name, parts).await;
-                let prefix = snapshot.prefix(prefix);
-                listed.details.serving = serving_versions(&snapshot, &prefix);
-                listed.details.pod_cause = describe_pod_cause(&snapshot, &prefix, now);
-            });
-        }
-        join_all(reads).await;
-    }
-
-    /// Reads why targets were rolled back, which only their Releases say.
-    pub async fn read_rollback_causes(&self, fleet: &mut Fleet) {
-        let unexplained = fleet.targets.iter_mut().filter(|listed| {
-            let reason = TargetSummary::from_status(listed.status()).reason;
-            reason == Some(TargetReadyReason::RolledBack) && listed.details.rollback_cause.is_none()
-        });
-
-        let mut reads = Vec::new();
-        for listed in unexplained.take(MAX_DETAILED_TARGETS) {
-            reads.push(async move {
-                let target = NamespacedName::from_object(&listed.target.value);
-                // For one line, the API server's cache is recent enough.
-                let fields = format!("config.targetName={}", target.name);
-                let params = ListParams::default().fields(&fields).match_any();
-                let kind = api_resource::<Release>();
-                let parse = |object| Object::<Release>::parse(object).ok();
-                let releases = self.list_as(&kind, Some(&target.namespace), params, parse).await;
-                listed.details.rollback_cause = rollback_cause(&Snapshot {
-                    target: Fact::Known(Some(listed.target.clone())),
-                    releases: releases.into(),
-                    ..Snapshot::default()
-                });
-            });
-        }
-        join_all(reads).await;
     }
 
     /// Reads the Leases of a fleet's operators, and returns the notes about what has changed.

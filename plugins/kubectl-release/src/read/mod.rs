@@ -11,6 +11,7 @@ pub mod helm_release;
 mod images;
 mod installation;
 pub mod lease;
+mod list_details;
 mod operator;
 pub mod operator_access;
 mod parts;

@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     /// A StatefulSet reports only in an Event that its pod was refused.
-    async fn find_pod_refusal(&self, snapshot: &Snapshot) -> Option<ReplicaFailure> {
+    pub(super) async fn find_pod_refusal(&self, snapshot: &Snapshot) -> Option<ReplicaFailure> {
         let object = snapshot.workload()?;
         let workload = parse_workload(object);
         let rollout = workload.rollout_facts();
@@ -125,7 +125,7 @@ impl Cluster {
         ReplicaFailure::from_events(&events)
     }
 
-    async fn list_failed_mounts(&self, snapshot: &Snapshot) -> Vec<Event> {
+    pub(super) async fn list_failed_mounts(&self, snapshot: &Snapshot) -> Vec<Event> {
         if !snapshot.pods.items().iter().any(may_wait_for_volume) {
             return Vec::new();
         }

@@ -17,6 +17,9 @@ use tokio::{io::copy_bidirectional, net::TcpStream, process::Command, sync::watc
 
 use crate::served::{PATIENT, Served, has, plugin};
 
+/// The number of a form that a test sends twice.
+const SAME_FORM: u64 = u64::MAX;
+
 fn action(bed: &Bed, query: &str) -> String {
     format!("action?target={}/web&verb={query}", bed.namespace)
 }
@@ -132,6 +135,9 @@ async fn an_action_shows_the_plan_of_the_command_line_and_applies_no_other() -> 
     gated(&bed, "web", "v1.2.0", Gate::Blocked).await?;
     apply("hold").await?;
     assert!(is_held(&bed).await?);
+    // The page spells this mark out, but not in the form's copy of the plan.
+    let marked = plugin(&bed, &kubeconfig, &["hold", "web", "--reason=audit\u{200e}", PATIENT])?;
+    ensure!(Command::from(marked).output().await?.status.success());
     apply("allow&version=v1.2.0").await?;
     assert!(is_held(&bed).await?);
     apply("resume").await?;
@@ -269,7 +275,12 @@ async fn without_the_api_server_the_page_is_marked_as_old_until_it_returns() -> 
     let mut events = served.events(&format!("events?target={}/web", bed.namespace)).await?;
     events.until(&["v1.0.0", "verb=hold"]).await?;
 
+    let hold = action(&bed, "hold");
+    let plan = served.plan(&hold).await?;
+
     is_cut.send(true)?;
+    let unanswered = served.confirm_form(&hold, &plan, SAME_FORM, &[]).await?;
+    has(&unanswered.text().await?, &["The cluster did not answer", "Try again"])?;
     let old = events.until(&["This page is out of date", "data old", "v1.0.0"]).await?;
     ensure!(!old.contains("action?"), "{old}");
 
@@ -277,6 +288,10 @@ async fn without_the_api_server_the_page_is_marked_as_old_until_it_returns() -> 
     is_cut.send(false)?;
     let current = events.until(&["verb=resume"]).await?;
     ensure!(!current.contains("out of date"), "{current}");
+
+    // The form has changed nothing, so a reload runs it again, and finds the hold in its way.
+    let again = served.confirm_form(&hold, &plan, SAME_FORM, &[]).await?;
+    has(&again.text().await?, &["The plan has changed"])?;
     operator.stop().await
 }
 
@@ -319,5 +334,50 @@ async fn failing_pods_show_the_changes_of_their_template_without_its_secrets() -
     let html = served.html(&format!("?target={}/web", bed.namespace)).await?;
     has(&html, &["annotation password added", "if that change came before the failure"])?;
     ensure!(!html.contains("hunter2"), "{html}");
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_member_shows_why_its_group_went_back_and_a_refused_hold_hides_no_rollback()
+-> Result<()> {
+    let bed = Bed::new("together").await?;
+    bed.release("v1.0.0").await?;
+    for name in ["web", "worker"] {
+        bed.create(&bed.workload(name, "1.0.0").annotation("belay.dev/group", "shop"), "helm")
+            .await?;
+    }
+    let operator = bed.operator()?;
+    let all_run = async |version| {
+        bed.wait_for_healthy("web", version).await?;
+        bed.wait_for_healthy("worker", version).await
+    };
+    all_run("v1.0.0").await?;
+    bed.release("v1.1.0").await?;
+    all_run("v1.1.0").await?;
+
+    // This account may roll back, but not hold.
+    let rules = json!([
+        { "apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "watch"] },
+        { "apiGroups": ["belay.dev"], "resources": ["rollbacks"], "verbs": ["create"] },
+    ]);
+    let cluster = bed.world.cluster;
+    let access = cluster.account(&bed.namespace, "on-call", &rules).await?;
+    let kubeconfig = cluster.write_kubeconfig(&bed.namespace, &access)?;
+    let served = Served::start_as(&bed, &kubeconfig, &[PATIENT]).await?;
+
+    let link = format!("action?target={}/worker&verb=rollback&version=v1.0.0", bed.namespace);
+    let fields = [("hold", "true"), ("reason", "the queue grows")];
+    let answer = served.confirm_with(&link, &served.plan(&link).await?, &fields).await?;
+    has(&answer.text().await?, &["The rollback is requested, but updates are not on hold"])?;
+    all_run("v1.0.0").await?;
+    bed.wait_for_condition("web", "Ready", "RolledBack").await?;
+    bed.wait_for_condition("worker", "Ready", "Ready").await?;
+
+    let cause = ["went back with worker, where 1.1.0 was rolled back by", "the queue grows"];
+    let list = served.html("").await?;
+    has(&list, &cause)?;
+    ensure!(list.matches(cause[1]).count() == 2, "a member lacks the cause: {list}");
+    let page = served.html(&format!("?target={}/web", bed.namespace)).await?;
+    has(&page, &[cause[0], cause[1], "Open the page of worker", "Next steps"])?;
     operator.stop().await
 }

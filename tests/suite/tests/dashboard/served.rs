@@ -96,7 +96,17 @@ impl Served {
     ) -> Result<Response> {
         static NEXT_FORM: AtomicU64 = AtomicU64::new(0);
 
-        let form = NEXT_FORM.fetch_add(1, Ordering::Relaxed);
+        self.confirm_form(link, plan, NEXT_FORM.fetch_add(1, Ordering::Relaxed), fields).await
+    }
+
+    /// Sends the form with this number.
+    pub(crate) async fn confirm_form(
+        &self,
+        link: &str,
+        plan: &Plan,
+        form: u64,
+        fields: &[(&str, &str)],
+    ) -> Result<Response> {
         let mut encoder = self.address.clone();
         encoder
             .query_pairs_mut()

@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use super::{Fact, NamespacedName, Object, Operators};
+use super::{Fact, NamespacedName, Object, Operators, Snapshot};
 use crate::facts::{
     helm::{DeclaredImage, RELEASE_NAMESPACE},
     live::LiveWorkload,
+    pod_findings::describe_pod_cause,
+    serving::serving_versions,
     summary::TargetSummary,
 };
 
@@ -23,13 +26,28 @@ pub struct ListedTarget {
     pub details: ListedDetails,
 }
 
-/// What a list reads only for the few targets that are not at rest.
+/// What a list reads only for the targets that are not at rest.
 #[derive(Debug, Clone, Default)]
 pub struct ListedDetails {
     /// The versions that have a ready pod.
     pub serving: Option<Vec<String>>,
     pub pod_cause: Option<String>,
+    pub has_pod_fault: bool,
+    /// When the pods were last asked for.
+    pub pods_read: Option<Timestamp>,
     pub rollback_cause: Option<String>,
+    /// Whether the Releases and Rollbacks were asked for. They may not have given a cause.
+    pub is_history_read: bool,
+}
+
+impl ListedDetails {
+    /// Takes what a snapshot of the target says about its pods.
+    pub fn set_pods(&mut self, snapshot: &Snapshot, prefix: &AnnotationPrefix, now: Timestamp) {
+        self.serving = serving_versions(snapshot, prefix);
+        self.pod_cause = describe_pod_cause(snapshot, prefix, now);
+        self.has_pod_fault = snapshot.has_pod_fault(prefix, now);
+        self.pods_read = Some(now);
+    }
 }
 
 impl ListedTarget {
@@ -75,6 +93,25 @@ pub struct Fleet {
 }
 
 impl Fleet {
+    /// Takes the targets of a later read. A target keeps its details if neither it nor its workload
+    /// has changed, and what is known about the operators stays.
+    pub fn replace_targets(&mut self, later: Self) {
+        let name_of = |listed: &ListedTarget| NamespacedName::from_object(&listed.target.value);
+        let earlier = self.targets.drain(..).map(|listed| (name_of(&listed), listed));
+        let mut earlier: BTreeMap<_, _> = earlier.collect();
+
+        for mut listed in later.targets {
+            if let Some(before) = earlier.remove(&name_of(&listed))
+                && before.target.value.resource_version() == listed.target.value.resource_version()
+                && before.live == listed.live
+            {
+                listed.details = before.details;
+            }
+            self.targets.push(listed);
+        }
+        self.parse_errors = later.parse_errors;
+    }
+
     /// Returns the targets whose workloads have these names.
     pub fn targets_of(&self, workloads: &BTreeSet<NamespacedName>) -> Vec<NamespacedName> {
         let targets = self.targets.iter().filter(|listed| {

@@ -16,6 +16,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt as _;
 
 use super::{Fact, UnknownReason};
+use crate::error::Error;
 
 /// The operators of some targets, by their Leases as `NAMESPACE/NAME`.
 #[derive(Debug, Clone, Default)]
@@ -53,6 +54,16 @@ impl Operators {
 
     pub fn outages(&self) -> impl Iterator<Item = &Outage> {
         self.0.values().filter_map(|operator| operator.value()?.outage.as_ref())
+    }
+
+    /// Fails if the API server did not answer the read of a Lease.
+    pub fn require_answers(&self) -> Result<(), Error> {
+        for why in self.0.values().filter_map(Fact::unknown_reason) {
+            if let UnknownReason::Unreachable(error) = why {
+                return Err(error.clone());
+            }
+        }
+        Ok(())
     }
 
     /// The notes about the Leases that could not be read.

@@ -8,6 +8,7 @@ use belay_engine::workload::WorkloadKind;
 use crate::facts::{
     live::LiveWorkload,
     snapshot::{Outage, UnknownReason},
+    summary::TargetSummary,
 };
 
 pub struct Readings<'a> {
@@ -19,6 +20,8 @@ pub struct Readings<'a> {
     pub operator_outage: Option<&'a Outage>,
     /// What is wrong with the pods, if they were read.
     pub pod_cause: Option<&'a str>,
+    /// Whether the pods were read, and Kubernetes reports an error for one.
+    pub has_pod_fault: bool,
     /// Why the last update was rolled back, if the Releases were read.
     pub rollback_cause: Option<&'a str>,
 }
@@ -26,6 +29,16 @@ pub struct Readings<'a> {
 impl Readings<'_> {
     pub(super) fn pod_count(&self) -> Option<PodCount> {
         PodCount::from_workload(self.workload.ok()??)
+    }
+
+    /// Whether the workload lacks pods or is replacing them. Only then do its pods count, so that a
+    /// list need not read those of every target.
+    pub fn depends_on_pods(&self) -> bool {
+        let live = self.workload.ok().flatten().filter(|live| live.has_replicas());
+        let lacks_pods = live.is_some_and(|live| {
+            live.replicas.available.min(live.replicas.updated) < live.replicas.wanted
+        });
+        lacks_pods || TargetSummary::from_status(self.status).is_unsettled()
     }
 
     pub(super) fn why_pods_are_unknown(&self) -> Option<&str> {

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use super::{Assessment, State};
-use crate::{facts::snapshot::Snapshot, print::Icon};
+use crate::facts::snapshot::Snapshot;
 
-/// Another member that is red, and worse off than the target itself.
+/// Another member that is in a bad state, and worse off than the target itself.
 #[derive(Debug, Clone)]
 pub struct FailingMember {
     pub name: String,
@@ -23,11 +23,14 @@ impl FailingMember {
             name: member.target.value.name_any(),
             assessment: member.assess(&snapshot.lease, now),
         });
-        let others = members.filter(|member| member.name != snapshot.name);
-        let worst = others.min_by_key(|member| member.assessment.state)?;
+        let (itself, others): (Vec<_>, Vec<_>) =
+            members.partition(|member| member.name == snapshot.name);
+        // The members' pods were not read, so the target's own pods must not tip the comparison.
+        let own = itself.first().map_or(own, |listed| listed.assessment.state.max(own));
+        let worst = others.into_iter().min_by_key(|member| member.assessment.state)?;
 
         let state = worst.assessment.state;
-        (state.icon() == Icon::Bad && state < own).then_some(worst)
+        (state.is_bad() && state < own).then_some(worst)
     }
 
     /// Names it, without the cause.

@@ -2,12 +2,16 @@
 //!
 //! **Green means that every wanted pod is available, and that no version within the range waits.**
 //!
-//! The state depends only on what a list reads of every target: its status, its workload's counts
-//! and its operator's Lease. Pods and Releases, where they were read, make the line more exact.
+//! The state depends on a target's status, its workload's counts and its operator's Lease, and on
+//! its pods while some are missing or being replaced. Releases make the line more exact.
 //! What scripts read, such as the column STATUS and the exit codes, is in `summary`.
 
 mod evidence;
 mod member;
+mod order;
+pub mod outages;
+mod rollback;
+mod since;
 #[cfg(test)]
 mod tests;
 pub mod words;
@@ -23,12 +27,13 @@ use self::words::{describe_conditions, describe_waiting_version};
 pub use self::{
     evidence::{PodCount, Readings},
     member::FailingMember,
+    order::{Position, Urgency},
+    rollback::{Leader, explain_rollback},
 };
 use super::{
-    history::rollback_cause,
     obstacle::{Reverted, has_rollout_problem, is_block, is_eligible, note_message},
-    pod_findings::describe_pod_cause,
-    snapshot::{ListedTarget, Operators, Snapshot},
+    pod_findings::{PodFindings, describe_pod_cause},
+    snapshot::{ListedTarget, NamespacedName, Operators, Snapshot},
     summary::TargetSummary,
 };
 use crate::print::Icon;
@@ -40,14 +45,14 @@ pub const URGENT_NOTES: [Note; 3] = [Note::NextReleaseUnclear, Note::Withdrawn, 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     Outage,
-    /// The operator has noted that pods fail.
+    /// A pod fails for a known cause, or a rollout has failed.
     Failing,
     Stalled,
     RolledBack,
     Unknown,
     NeedsAttention,
     NeedsApproval,
-    /// The operator has noted no fault. An autoscaler may only be waking the workload.
+    /// No fault is known. An autoscaler may only be waking the workload.
     PodsMissing,
     Progressing,
     Held,
@@ -106,6 +111,11 @@ impl State {
         }
     }
 
+    /// Whether something has failed, and not only waits or is unclear.
+    pub const fn is_bad(self) -> bool {
+        matches!(self, Self::Outage | Self::Failing | Self::Stalled | Self::RolledBack)
+    }
+
     pub const fn is_about_pods(self) -> bool {
         matches!(self, Self::Outage | Self::Failing | Self::PodsMissing)
     }
@@ -132,30 +142,51 @@ impl Snapshot {
     pub fn assess(&self, prefix: &AnnotationPrefix, now: Timestamp) -> Assessment {
         let live = self.live(prefix);
         let pod_cause = describe_pod_cause(self, prefix, now);
-        let rollback_cause = rollback_cause(self);
+        let rollback_cause = explain_rollback(self, &self.members);
         let readings = Readings {
             name: &self.name,
             status: self.status(),
             workload: self.workload.as_result().map(|_| live.as_ref()),
             operator_outage: self.outage(),
             pod_cause: pod_cause.as_deref(),
+            has_pod_fault: self.has_pod_fault(prefix, now),
             rollback_cause: rollback_cause.as_deref(),
         };
         assess(&readings, now)
+    }
+
+    /// Whether the pods were read, and Kubernetes reports an error for one.
+    pub fn has_pod_fault(&self, prefix: &AnnotationPrefix, now: Timestamp) -> bool {
+        self.pods.value().is_some() && PodFindings::new(self, prefix, now).has_fault()
     }
 }
 
 impl ListedTarget {
     pub fn assess(&self, operators: &Operators, now: Timestamp) -> Assessment {
-        let readings = Readings {
+        assess(&self.readings(operators), now)
+    }
+
+    /// Where the target stands in a list.
+    pub fn position(&self, assessment: &Assessment) -> Position {
+        Position::new(NamespacedName::from_object(&self.target.value), assessment, self.status())
+    }
+
+    /// Whether its state or its line needs its pods.
+    pub fn needs_pods(&self, operators: &Operators, now: Timestamp) -> bool {
+        let readings = self.readings(operators);
+        readings.depends_on_pods() || assess(&readings, now).state.is_about_pods()
+    }
+
+    fn readings<'a>(&'a self, operators: &'a Operators) -> Readings<'a> {
+        Readings {
             name: self.target.value.metadata.name.as_deref().unwrap_or_default(),
             status: self.status(),
             workload: self.live.as_result().map(Option::as_ref),
             operator_outage: operators.outage(self.status()),
             pod_cause: self.details.pod_cause.as_deref(),
+            has_pod_fault: self.details.has_pod_fault,
             rollback_cause: self.details.rollback_cause.as_deref(),
-        };
-        assess(&readings, now)
+        }
     }
 }
 
@@ -176,7 +207,10 @@ pub fn assess(readings: &Readings<'_>, now: Timestamp) -> Assessment {
     }
 
     let (state, text) = state_of_updates(readings, status, &summary, now);
-    if let Some(failing) = noted_failure(status, &summary) {
+    // The operator notes a fault late, or never if only an Event has it or enough pods serve.
+    let is_seen_failing = readings.has_pod_fault && readings.depends_on_pods();
+    let seen_failure = is_seen_failing.then_some(State::Failing);
+    if let Some(failing) = noted_failure(status, &summary).or(seen_failure) {
         let notes = [Note::PodProblem, Note::CrashLoop, Note::Outage];
         let noted = notes.into_iter().find_map(|note| note_message(status, note));
         // The operator's own message quotes its note, so that would be said twice.
@@ -240,7 +274,8 @@ fn state_of_updates(
         Some(TargetReadyReason::RolledBack) => {
             // The message of `RolledBack` says only what runs. The blocked version says why.
             let why = readings.rollback_cause.map(str::to_owned);
-            let why = why.or_else(|| find_at(is_block).map(describe)).unwrap_or(conditions);
+            let blocked = find_at(is_block).or(find_at(|gate| gate == Gate::WaitingForGroup));
+            let why = why.or(blocked.map(describe)).unwrap_or(conditions);
             let next = find_at(asks_for_person).map(describe).unwrap_or_default();
             return (State::RolledBack, join(Some(why), &next));
         }
@@ -256,9 +291,13 @@ fn state_of_updates(
         return (State::NeedsAttention, note.to_owned());
     }
     if let Some(candidate) = find_at(asks_for_person) {
-        let is_approval = candidate.known_gate() == Some(Gate::Approval);
-        let state = if is_approval { State::NeedsApproval } else { State::NeedsAttention };
-        return (state, describe(candidate));
+        if candidate.known_gate() != Some(Gate::Approval) {
+            return (State::NeedsAttention, describe(candidate));
+        }
+        // Nobody can approve a version while Belay only observes.
+        if !summary.is_in_observe_mode() {
+            return (State::NeedsApproval, describe(candidate));
+        }
     }
     if summary.progressing.is_some() || summary.reason == Some(TargetReadyReason::Progressing) {
         return (State::Progressing, conditions);
@@ -274,7 +313,10 @@ fn state_of_updates(
         return (State::NeedsAttention, reverted.line);
     }
     if let Some(candidate) = waiting.first() {
-        return (State::Waiting, describe(candidate));
+        // A person's rollback leaves its target ready, and the block does not say who asked or why.
+        let has_left_it = status.blocked.iter().any(|block| block.from == candidate.tag);
+        let why = readings.rollback_cause.filter(|_| has_left_it).map(str::to_owned);
+        return (State::Waiting, why.unwrap_or_else(|| describe(candidate)));
     }
     match readings.why_pods_are_unknown() {
         Some(why) => (State::Unknown, format!("its pods could not be counted: {why}")),

@@ -3,6 +3,7 @@ use belay_api::{
     reasons::TargetReadyReason::{Failed, Held, Ready, RolledBack, Unknown},
     target::StalledReason,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rstest::rstest;
 
 use super::*;
@@ -102,13 +103,52 @@ fn counts_that_could_not_be_read_are_never_green(
     assert_eq!(assessed(&snapshot).state, State::Unknown);
 }
 
+#[rstest]
+#[case::at_rest(Scene::new(Ready), 4)]
+#[case::in_a_rollout(rolling(), 5)]
+#[case::beside_an_approval(at_gate(Gate::Approval), 4)]
+#[case::on_hold(Scene::new(Held), 4)]
+#[case::after_a_rollback(Scene::new(RolledBack), 4)]
+fn a_pod_that_fails_for_a_known_cause_needs_a_person_whatever_else_waits(
+    #[case] scene: Scene,
+    #[case] available: i32,
+) {
+    let pods = scene.clone().pod_waits("ImagePullBackOff").snapshot().pods;
+    let snapshot = Snapshot { pods, ..with_pods(&scene, available, 5) };
+
+    let assessment = assessed(&snapshot);
+
+    let target = NamespacedName::try_from(snapshot.qualified_name()).unwrap();
+    let urgency = Position::new(target, &assessment, snapshot.status()).urgency;
+    assert_eq!((assessment.state, urgency), (State::Failing, Urgency::NeedsPerson));
+    assert!(assessment.line.starts_with("pod cart-1"), "{}", assessment.line);
+}
+
 #[test]
-fn pods_make_the_cause_more_exact_but_change_no_state() {
-    let scene = Scene::new(Ready).pod_waits("ImagePullBackOff");
+fn a_pod_that_only_starts_does_not_fail() {
+    let scene = Scene::new(Ready).pod_waits("ContainerCreating");
     let snapshot = Snapshot { pods: scene.snapshot().pods, ..with_pods(&scene, 4, 5) };
 
-    let Assessment { state, line, .. } = assessed(&snapshot);
+    assert_eq!(assessed(&snapshot).state, State::PodsMissing);
+}
 
-    assert_eq!(state, State::PodsMissing);
-    assert!(line.contains("manifest unknown"), "{line}");
+/// `Ready` has had its status since second 0, a note since 500, and a version waits since 700.
+#[rstest]
+#[case(Scene::new(Ready), Some(0))]
+#[case(at_gate(Gate::Approval), Some(700))]
+#[case(at_gate(Gate::Window), Some(700))]
+#[case(noted(Note::CrashLoop), Some(500))]
+#[case(noted(Note::Outage), Some(500))]
+#[case(noted(Note::Withdrawn), Some(500))]
+fn an_age_is_that_of_the_state(#[case] mut scene: Scene, #[case] since: Option<i64>) {
+    for note in &mut scene.status.conditions[1..] {
+        note.last_transition_time.0 = at(500);
+    }
+    for candidate in &mut scene.status.candidates {
+        candidate.since = Some(Time(at(700)));
+    }
+
+    let state = assessed(&with_pods(&scene, 5, 5)).state;
+
+    assert_eq!(state.since(&scene.status), since.map(at));
 }

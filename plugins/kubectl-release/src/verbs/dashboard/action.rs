@@ -5,6 +5,8 @@
 //! still the same: see [`Review`]. A result has a page of its own, without buttons, because the
 //! target's page shows the old state until the operator has acted.
 
+use std::fmt::Write as _;
+
 use askama::Template;
 use belay_api::shell::quote;
 use clap::Parser as _;
@@ -18,7 +20,7 @@ use super::{
     words::sentence,
 };
 use crate::{
-    Cluster, Console, Error, Exit, Session,
+    Cluster, Console, Error, ErrorClass, Exit, Session,
     cli::{self, Cli},
     facts::snapshot::NamespacedName,
     out::Terminal,
@@ -156,8 +158,8 @@ pub(super) struct ActionPage {
     form: Confirmation,
     /// Set while the verb waits for a confirmation.
     plan: Option<Plan>,
-    /// Whether the person had confirmed another plan.
-    has_changed: bool,
+    /// Whether the person has sent a form.
+    was_confirmed: bool,
     outcome: Outcome,
     /// What the verb printed besides its plan.
     output: Vec<String>,
@@ -169,8 +171,12 @@ pub(super) struct ActionPage {
 enum Outcome {
     /// The verb has done what this verb says.
     Done(ActionVerb),
+    /// The Rollback exists, but the hold that should go with it was refused.
+    RolledBackWithoutHold,
     NothingToDo,
     Failed,
+    /// The cluster did not answer, and the verb had not got as far as its plan.
+    Unreachable,
     /// The answer to a write was lost.
     Unknown,
 }
@@ -179,6 +185,8 @@ impl Outcome {
     fn heading(self) -> &'static str {
         match self {
             Self::Done(verb) => verb.result(),
+            Self::RolledBackWithoutHold => "The rollback is requested, but updates are not on hold",
+            Self::Unreachable => "The cluster did not answer",
             Self::NothingToDo => "There is nothing to do",
             Self::Failed => "That did not work",
             Self::Unknown => "The outcome is unknown",
@@ -189,14 +197,14 @@ impl Outcome {
         tone(match self {
             Self::Done(_) => Icon::Good,
             Self::NothingToDo => Icon::Idle,
-            Self::Failed => Icon::Bad,
-            Self::Unknown => Icon::Warn,
+            Self::Failed | Self::Unreachable => Icon::Bad,
+            Self::RolledBackWithoutHold | Self::Unknown => Icon::Warn,
         })
     }
 
     /// Whether the page may offer to try again. After a write, that would be a further step.
     fn has_changed_nothing(self) -> bool {
-        matches!(self, Self::NothingToDo | Self::Failed)
+        matches!(self, Self::NothingToDo | Self::Failed | Self::Unreachable)
     }
 }
 
@@ -204,8 +212,18 @@ fn row_text(row: &Row) -> String {
     sentence(&clean::line(&row.text))
 }
 
+/// Returns the form's copy of a plan. It has only printable ASCII, because the page spells out
+/// other characters, and a copy that differs would never be the plan that the verb finds.
 fn to_json(plan: &Plan) -> String {
-    serde_json::json!(plan).to_string()
+    let mut json = String::new();
+    for unit in serde_json::json!(plan).to_string().encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ b' '..=b'~') => json.push(char::from(byte)),
+            // Writing to a string cannot fail.
+            _ => _ = write!(json, "\\u{unit:04x}"),
+        }
+    }
+    json
 }
 
 impl Action {
@@ -306,12 +324,16 @@ impl Action {
         let is_agreed = review.is_agreed();
         let plan = if is_agreed { None } else { review.plan };
         // A rollback that somebody else has made in the meantime has no plan, but still holds.
-        let has_only_held = self.verb == ActionVerb::Rollback && form.hold;
+        let is_rollback_with_hold = self.verb == ActionVerb::Rollback && form.hold;
+        // Apart from its plan, a verb prints to standard output only what it has written.
+        let has_written = is_agreed && !captured.stdout.text().is_empty();
         let outcome = match &result {
             Ok(_) if is_agreed => Outcome::Done(self.verb),
-            Ok(_) if has_only_held => Outcome::Done(ActionVerb::Hold),
+            Ok(_) if is_rollback_with_hold => Outcome::Done(ActionVerb::Hold),
             Ok(_) => Outcome::NothingToDo,
             Err(error) if is_agreed && is_answer_lost(error) => Outcome::Unknown,
+            Err(_) if is_rollback_with_hold && has_written => Outcome::RolledBackWithoutHold,
+            Err(error) if error.class == ErrorClass::Unreachable => Outcome::Unreachable,
             Err(_) => Outcome::Failed,
         };
         let output = captured.stdout.text() + &captured.stderr.text();
@@ -323,7 +345,7 @@ impl Action {
             command: format!("kubectl release{flags} {}", quoted.join(" ")),
             action: self,
             form: Confirmation { form: dashboard.answers.new_form(), ..form },
-            has_changed: was_confirmed && plan.is_some(),
+            was_confirmed,
             plan,
             outcome,
             output: output.lines().map(str::to_owned).collect(),
@@ -347,9 +369,24 @@ impl Action {
 }
 
 impl ActionPage {
+    /// Whether the person had confirmed another plan.
+    fn has_changed(&self) -> bool {
+        self.was_confirmed && self.plan.is_some()
+    }
+
+    /// Whether the same form must not run the verb again.
+    pub(super) fn is_final(&self) -> bool {
+        !self.outcome.has_changed_nothing()
+    }
+
+    /// Whether the page offers to send the same form again.
+    fn offers_retry(&self) -> bool {
+        self.was_confirmed && self.outcome == Outcome::Unreachable
+    }
+
     /// Returns an error status if the verb has failed, or if a confirmed plan was not carried out.
     pub(super) fn status(&self) -> http::StatusCode {
-        if self.error.is_some() || self.has_changed {
+        if self.error.is_some() || self.has_changed() {
             http::StatusCode::CONFLICT
         } else {
             http::StatusCode::OK
@@ -387,6 +424,15 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+
+    #[test]
+    fn the_copy_of_a_plan_survives_the_cleaning_of_the_page() {
+        let plan = Plan { heading: "ticket\u{200e} \u{7f}\n🚀 \\u".to_owned(), rows: Vec::new() };
+
+        let sent_back = clean::line(&to_json(&plan)).into_owned();
+
+        assert_eq!(serde_json::from_str::<Plan>(&sent_back).unwrap(), plan);
+    }
 
     #[rstest]
     #[case(ActionVerb::Approve, Some("v2"), "ignored", "approve cart -n shop v2")]

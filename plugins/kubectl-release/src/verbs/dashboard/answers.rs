@@ -1,6 +1,6 @@
 //! Remembers how each form was answered, because a confirmation can come twice: from a double
 //! click, or from a reload. Running the verb again would find another plan, such as a rollback to
-//! the next older version.
+//! the next older version. A form that has changed nothing may be sent again.
 
 use std::{
     collections::VecDeque,
@@ -33,6 +33,12 @@ impl Answers {
     /// Runs `act` only for the first confirmation of a form. A later one blocks until that is done.
     pub(super) fn answer_once(&self, form: u64, act: impl FnOnce() -> Answer) -> Answer {
         self.slot(form).get_or_init(act).clone()
+    }
+
+    /// Lets the next confirmation of this form act again.
+    pub(super) fn forget(&self, form: u64) {
+        let mut by_form = self.by_form.lock().unwrap_or_else(PoisonError::into_inner);
+        by_form.retain(|(known, _)| *known != form);
     }
 
     fn slot(&self, form: u64) -> Arc<OnceLock<Answer>> {

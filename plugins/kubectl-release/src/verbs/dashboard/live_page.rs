@@ -193,6 +193,8 @@ impl LivePage {
 
     async fn read(&mut self, changes: Option<&Changes>) {
         let started = Timestamp::now();
+        // After a failure, changes may have gone unreported. Only a whole read ends the failure.
+        let changes = changes.filter(|_| self.failure.is_none());
         let read = match (self.target.clone(), &self.data) {
             (Some(target), _) => self.read_target(&target, changes).await,
             (None, Some(PageData::Overview(data))) => {
@@ -274,15 +276,10 @@ impl LivePage {
             // still answers.
             return self.read(None).await;
         }
-        let operators = self.dashboard.cluster.read_leases(statuses.iter().copied()).await;
-
-        for status in statuses {
-            if let Some(UnknownReason::Unreachable(error)) =
-                operators.for_status(Some(status)).and_then(Fact::unknown_reason)
-            {
-                self.failure = Some(error.clone());
-                return;
-            }
+        let operators = self.dashboard.cluster.read_leases(statuses).await;
+        if let Err(error) = operators.require_answers() {
+            self.failure = Some(error);
+            return;
         }
 
         if self.failure.is_none() {

@@ -15,7 +15,7 @@ use crate::{
         obstacle::is_block,
         pipeline::ListedPipeline,
         snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Outage},
-        state::{Assessment, PodCount, State},
+        state::{Assessment, PodCount, Position, State, Urgency},
     },
     print::Icon,
     read::fleet::Depth,
@@ -50,58 +50,28 @@ impl OverviewData {
         if let Some(changed) = &changed {
             cluster.update_fleet(fleet, changed, selector, Depth::Workload, prefix).await?;
         } else {
-            *fleet = cluster.read_fleet(scope, selector, Depth::Workload, prefix).await?;
+            fleet.replace_targets(
+                cluster.read_fleet(scope, selector, Depth::Workload, prefix).await?,
+            );
         }
         if changed.is_none() || changes.is_some_and(|changes| changes.has_others) {
             let prefix = prefix.cloned().unwrap_or_default();
             self.pipelines = cluster.list_pipelines(scope, &prefix).await.into();
         }
 
-        cluster.check_operators(fleet).await;
+        // If no target has changed, only this read shows that the API server still answers.
+        let statuses = fleet.targets.iter().filter_map(ListedTarget::status);
+        fleet.operators = cluster.read_leases(statuses).await;
+        fleet.operators.require_answers()?;
+
         cluster.read_pods_of_unsettled(fleet, prefix, Timestamp::now()).await;
-        cluster.read_rollback_causes(fleet).await;
+        cluster.read_rollback_causes(fleet, prefix).await;
         Ok(Self { has_all_namespaces: scope.is_none(), ..self })
     }
 
-    /// Whether a row quotes pods. No watch of the list reports what happens to those.
+    /// Whether a row depends on pods. No watch of the list reports what happens to those.
     pub(super) fn quotes_pods(&self) -> bool {
-        self.fleet.targets.iter().any(|listed| listed.details.pod_cause.is_some())
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Urgency {
-    TooFewPods,
-    NeedsPerson,
-    InProgress,
-    Waiting,
-    UpToDate,
-}
-
-impl Urgency {
-    const ALL: [Self; 5] =
-        [Self::TooFewPods, Self::NeedsPerson, Self::InProgress, Self::Waiting, Self::UpToDate];
-
-    fn of(assessment: &Assessment) -> Self {
-        if assessment.has_too_few_pods() {
-            return Self::TooFewPods;
-        }
-        match assessment.state {
-            State::Ready => Self::UpToDate,
-            State::Held | State::Observed | State::Waiting => Self::Waiting,
-            State::PodsMissing | State::Progressing => Self::InProgress,
-            _ => Self::NeedsPerson,
-        }
-    }
-
-    fn title(self) -> &'static str {
-        match self {
-            Self::TooFewPods => "Too few pods",
-            Self::NeedsPerson => "Needs a person",
-            Self::InProgress => "In progress",
-            Self::Waiting => "Held or waiting",
-            Self::UpToDate => "Up to date",
-        }
+        self.fleet.targets.iter().any(|listed| listed.details.pods_read.is_some())
     }
 }
 
@@ -132,6 +102,7 @@ impl Section {
 struct TargetRow {
     target: NamespacedName,
     assessment: Assessment,
+    position: Position,
     version: String,
     /// The version that comes next.
     next: Option<String>,
@@ -147,11 +118,11 @@ impl Overview {
         let pipeline_rows =
             pipelines.items().iter().map(|listed| TargetRow::from_pipeline(listed, options));
         let mut rows: Vec<_> = workload_rows.chain(pipeline_rows).collect();
-        rows.sort_by_cached_key(|row| (row.assessment.state, row.target.to_string()));
+        rows.sort_by(|left, right| left.position.cmp(&right.position));
 
         let sections = Urgency::ALL.map(|urgency| Section {
             urgency,
-            rows: rows.extract_if(.., |row| Urgency::of(&row.assessment) == urgency).collect(),
+            rows: rows.extract_if(.., |row| row.position.urgency == urgency).collect(),
         });
 
         let mut notices: Vec<_> = fleet.operators.notes_on_failed_reads().collect();
@@ -196,21 +167,29 @@ impl TargetRow {
             None | Some([]) => current.tag.or(current.image).unwrap_or_default(),
             Some(serving) => words::list_versions(serving),
         };
+        let assessment = listed.assess(&data.fleet.operators, options.now);
+        let is_rolled_back = assessment.state == State::RolledBack;
         let next = match backlog::waiting_version(listed, &summary, options) {
             Some(waiting) if is_block(waiting.gate) => None,
+            // After a group's rollback, the block is on another member.
+            Some(waiting) if is_rolled_back && waiting.gate == Gate::WaitingForGroup => None,
             // The team has chosen the range, so a version outside it does not wait for anything.
             Some(waiting) if waiting.gate != Gate::Range => Some(waiting.tag),
             _ => wanted,
         };
 
-        let assessment = listed.assess(&data.fleet.operators, options.now);
-        // The conditions do not say since when pods have been missing.
-        let since = summary.since.filter(|_| assessment.state != State::PodsMissing);
+        let since = status.and_then(|status| assessment.state.since(status));
+        // The page says once, above the rows, that no operator runs.
+        let line = match data.fleet.operators.outage(status) {
+            Some(outage) => assessment.line.trim_end_matches(&outage.description),
+            None => &assessment.line,
+        };
         Self {
             target: NamespacedName::from_object(&listed.target.value),
             next: next.filter(|next| *next != version),
             version,
-            message: words::sentence(&assessment.line),
+            message: words::sentence(line.trim_end_matches("; ")),
+            position: listed.position(&assessment),
             since: since.map(|since| Moment::new(since, options)),
             assessment,
         }
@@ -223,7 +202,8 @@ impl TargetRow {
             line => words::sentence(line),
         };
         let since = active.time.map(|when| Moment::new(when, options));
-        Self { target, assessment, version: active.tag, next: deploying, message, since }
+        let position = Position::new(target.clone(), &assessment, None);
+        Self { target, assessment, position, version: active.tag, next: deploying, message, since }
     }
 
     fn tone(&self) -> &'static str {
@@ -238,6 +218,7 @@ impl TargetRow {
 #[cfg(test)]
 pub(super) mod tests {
     use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::Note};
+    use serde_json::json;
 
     use super::{super::target_page::tests::options, *};
     use crate::facts::diagnosis::tests::Scene;
@@ -255,6 +236,24 @@ pub(super) mod tests {
         target.value.metadata.name = Some(name.to_owned());
         let live = Fact::Known(snapshot.live(&AnnotationPrefix::default()));
         ListedTarget { live, ..ListedTarget::new(target) }
+    }
+
+    #[test]
+    fn the_member_that_led_a_rollback_comes_before_the_one_that_followed() {
+        let follower =
+            Scene::new(TargetReadyReason::RolledBack).candidate("v2", Some(Gate::WaitingForGroup));
+        let mut leader = Scene::new(TargetReadyReason::RolledBack);
+        let block = json!({ "from": "v2", "reason": "RolloutFailed" });
+        leader.status.blocked.push(serde_json::from_value(block).unwrap());
+        let targets = vec![listed("api", &follower), listed("worker", &leader)];
+        let fleet = Fleet { targets, ..Fleet::default() };
+
+        let overview =
+            Overview::new(&OverviewData { fleet, ..OverviewData::default() }, &options());
+
+        let rows = overview.sections.iter().flat_map(|section| &section.rows);
+        let rows: Vec<_> = rows.map(|row| (&*row.target.name, row.next.as_deref())).collect();
+        assert_eq!(rows, [("worker", None), ("api", None)]);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::{
     facts::{
         live::LiveWorkload,
         snapshot::{Fleet, Snapshot, prefix_of},
+        state::outages,
         timeline::{Timeline, TimelineRow},
     },
     read::api::api_resource,
@@ -32,14 +33,15 @@ pub(super) struct CurrentHolds {
     pub(super) read_failures: Vec<String>,
 }
 
-/// Returns the timeline of one target, including its own hold if that is still in force.
+/// Returns the timeline of one target, including its own hold and its outage if they still last.
 pub(crate) fn timeline_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<TimelineRow> {
     let Snapshot { namespace, name, releases, rollbacks, .. } = snapshot;
     let live = snapshot.live(prefix);
     let status = snapshot.status();
     let hold =
         status.and_then(|status| own_hold_row(namespace, name, status, live.as_ref(), prefix));
-    let mut timeline = Timeline::new(rollbacks.values(), Vec::from_iter(hold));
+    let outage = snapshot.target().and_then(outages::current_row);
+    let mut timeline = Timeline::new(rollbacks.values(), hold.into_iter().chain(outage).collect());
     for release in releases.values() {
         timeline.add_release(release, prefix);
     }

@@ -19,6 +19,7 @@ use crate::{
     facts::{
         history::describe_initiator,
         snapshot::{NamespacedName, Object, prefix_of},
+        state::outages,
         timeline::{Timeline, TimelineRow},
     },
     print::{
@@ -95,15 +96,19 @@ async fn read_changes(
     }
     let other_prefix = prefix_flag.cloned().unwrap_or_default();
 
+    let targets = fleet.targets.iter().map(|listed| &listed.target.value);
+    let mut lasting: Vec<_> = targets.filter_map(outages::current_row).collect();
+
     // Workloads are large, and only say who has set a hold.
     fleet.targets.retain(|listed| listed.status().and_then(held_since).is_some());
     cluster.read_workloads(scope, &mut fleet.targets, prefix_flag).await;
     let holds = CurrentHolds::read(cluster, &fleet, prefix_flag).await;
+    lasting.extend(holds.rows);
     drop(fleet);
 
     let mut rollbacks = Vec::new();
     for_each(cluster, scope, &mut unparsed, |rollback: Rollback| rollbacks.push(rollback)).await?;
-    let mut timeline = Timeline::new(&rollbacks, holds.rows);
+    let mut timeline = Timeline::new(&rollbacks, lasting);
     for_each(cluster, scope, &mut unparsed, |release: Release| {
         let namespace = release.namespace().unwrap_or_default();
         let target = NamespacedName { namespace, name: release.spec.config.target_name.clone() };

@@ -72,16 +72,14 @@ pub(super) async fn read(
     if let Some(changed) = changed {
         cluster.update_fleet(fleet, changed, selector, args.depth(), prefix).await?;
     } else {
-        let read = cluster.read_fleet(scope, selector, args.depth(), prefix).await?;
-        // Keep what is known about the operators, to report each outage only once.
-        *fleet = Fleet { operators: mem::take(&mut fleet.operators), ..read };
+        fleet.replace_targets(cluster.read_fleet(scope, selector, args.depth(), prefix).await?);
     }
 
     if args.output.machine_format().is_none() {
         cluster.read_pods_of_unsettled(fleet, prefix, now).await;
     }
     if args.output.is_wide() {
-        cluster.read_rollback_causes(fleet).await;
+        cluster.read_rollback_causes(fleet, prefix).await;
     }
     Ok(())
 }
@@ -114,7 +112,7 @@ pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOpt
 
     let mut targets: Vec<_> = fleet.targets.iter().collect();
     targets.sort_by_cached_key(|listed| {
-        listed.assess(&fleet.operators, options.now).state != State::Outage
+        listed.position(&listed.assess(&fleet.operators, options.now))
     });
     for listed in targets {
         table.push_row(row_cells(fleet, listed, options).into_iter().skip(hidden_columns));
@@ -185,14 +183,16 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
     notes
 }
 
-/// `approve` refuses to skip a hook. A list does not read enough to tell what to do instead.
+/// `approve` refuses to skip a hook, and cannot start anything in the mode `observe`. A list does
+/// not read enough to tell what to do instead.
 fn step_for_approval(listed: &ListedTarget, tag: &str, options: &DisplayOptions) -> Suggestion {
     let prefix = prefix_of(&listed.target.value, options.prefix_flag.as_ref());
-    let has_hook = listed.live().is_some_and(|live| {
-        live.checked(&prefix) == Some(Checked::Hook)
-            && live.migrator(&prefix) == Some(Migrator::Helm)
+    let would_fail = listed.live().is_some_and(|live| {
+        let has_hook = live.checked(&prefix) == Some(Checked::Hook)
+            && live.migrator(&prefix) == Some(Migrator::Helm);
+        has_hook || live.is_in_observe_mode(&prefix)
     });
-    if has_hook { NextStep::Why.into() } else { Suggestion::for_version(NextStep::Approve, tag) }
+    if would_fail { NextStep::Why.into() } else { Suggestion::for_version(NextStep::Approve, tag) }
 }
 
 /// Says what is wrong with the pods, which STATUS may not show. That a rollout lacks as many pods

@@ -32,8 +32,8 @@ async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Res
     browser.press(&format!("{TAB}{ENTER}")).await?;
 
     browser.sees("#diagnosis", &["v1.1.0 waits for an approval"]).await?;
-    browser.sees("#versions a[href$='/acme/web/releases/tag/v1.1.0']", &["Release notes"]).await?;
-    browser.sees("#versions a[href$='/acme/web/compare/v1.0.0...v1.1.0']", &["Compare"]).await?;
+    browser.sees("#diagnosis a[href$='/acme/web/releases/tag/v1.1.0']", &["Release notes"]).await?;
+    browser.sees("#diagnosis a[href$='/acme/web/compare/v1.0.0...v1.1.0']", &["Compare"]).await?;
     browser.click("Approve").await?;
     browser.sees("#plan", &["web from v1.0.0 to v1.1.0"]).await?;
     browser.click("Approve").await?;

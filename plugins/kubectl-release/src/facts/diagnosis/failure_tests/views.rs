@@ -19,13 +19,16 @@ use crate::{
     },
 };
 
-/// The lists get no pods, as beyond their first targets. Their state must be the same.
+/// A list reads pods only where it needs them. Its state must be the same.
 #[track_caller]
 pub(super) fn assert_all_agree(snapshot: &Snapshot, now: Timestamp) {
     let prefix = AnnotationPrefix::default();
     let target = snapshot.target.value().cloned().flatten().unwrap();
-    let listed =
+    let mut listed =
         ListedTarget { live: Fact::Known(snapshot.live(&prefix)), ..ListedTarget::new(target) };
+    if listed.needs_pods(&snapshot.lease, now) {
+        listed.details.set_pods(snapshot, &prefix, now);
+    }
 
     let why = Chain::new(snapshot, &prefix, &Diagnosis::new(snapshot, &prefix, now), now);
     let state = why.assessment.state;

@@ -1,14 +1,16 @@
 //! The diagnosis at the top of a target's page, and the remarks below it.
 
 use belay_api::target::{Gate, Note};
+use belay_engine::advice::ShownStep;
 
-use super::{Badge, PageInputs};
+use super::{Badge, PageInputs, said::Said};
 use crate::{
     facts::{
         chain::NO_POD_IS_READY,
         diagnosis::{Cause, CauseOrigin, Diagnosis, Severity},
+        snapshot::{NamespacedName, Outage},
         state::{
-            Assessment, FailingMember, State,
+            Assessment, FailingMember, Leader, State, explain_rollback,
             words::{describe_conditions, describe_progress, phrase_of},
         },
     },
@@ -21,6 +23,10 @@ pub(super) struct DiagnosisText {
     pub(super) heading: Badge,
     pub(super) sentences: Vec<String>,
     pub(super) steps: Vec<StepText>,
+    /// The waiting version that the heading is about.
+    pub(super) version: Option<String>,
+    /// The member of the group on whose page the cause is.
+    pub(super) member: Option<NamespacedName>,
 }
 
 pub(super) struct StepText {
@@ -28,93 +34,160 @@ pub(super) struct StepText {
     pub(super) is_command: bool,
 }
 
+impl DiagnosisText {
+    fn new(icon: Icon, heading: impl Into<String>, steps: Vec<StepText>) -> Self {
+        let heading = Badge::new(icon, heading);
+        Self { heading, sentences: Vec::new(), steps, version: None, member: None }
+    }
+
+    fn say(&mut self, message: &str, said: &mut Said) {
+        if said.is_new(message) {
+            self.sentences.push(sentence(message));
+        }
+    }
+}
+
 impl PageInputs<'_> {
+    /// The heading and the first sentences always explain the state that the page's badge shows.
     pub(super) fn diagnosis_text(
         &self,
         diagnosis: &Diagnosis,
         assessment: &Assessment,
+        said: &mut Said,
     ) -> DiagnosisText {
-        // This page already shows what `status` would.
-        let steps = diagnosis.next_steps.iter().filter(|step| !step.suggestion.shows_status());
-        let steps = steps.map(|step| StepText {
-            text: step.text.clone(),
-            is_command: step.suggestion.is_command(),
-        });
-        let steps = steps.collect();
-
         let state = assessment.state;
+        if let Some(outage) = self.snapshot.outage() {
+            return self.describe_missing_operator(outage, diagnosis, said);
+        }
         // A target that is well must not say that nobody is needed while its group fails.
         if state == State::Ready
             && let Some(member) = FailingMember::find(self.snapshot, state, self.options.now)
         {
-            let heading = Badge::new(Icon::Bad, member.headline());
-            let sentences = vec![sentence(&member.assessment.line)];
-            return DiagnosisText { heading, sentences, steps };
+            let mut text = DiagnosisText::new(Icon::Bad, member.headline(), self.steps(diagnosis));
+            text.say(&member.assessment.line, said);
+            text.member = Some(NamespacedName { name: member.name, ..self.target_id() });
+            return text;
+        }
+        if state == State::RolledBack {
+            return self.describe_rollback(diagnosis, assessment, said);
         }
 
-        let mut sentences = Vec::new();
+        let mut text =
+            DiagnosisText::new(state.icon(), heading_of_state(state), self.steps(diagnosis));
         if diagnosis.has_no_ready_pod {
-            sentences.push(NO_POD_IS_READY.to_owned());
+            text.say(NO_POD_IS_READY, said);
         }
 
-        let cause = self.shown_cause(diagnosis, state);
-        let heading = if let Some(cause) = cause.filter(|cause| explains(cause, state)) {
-            heading(cause, diagnosis)
+        // A target that is ready can have only a cause about a pod that the workload does not need.
+        let cause = diagnosis.cause.as_ref().filter(|_| state != State::Ready);
+        if let Some(cause) = cause.filter(|cause| explains(cause, state)) {
+            if state != State::Outage {
+                text.heading.text = heading(cause, diagnosis);
+            }
+            if let CauseOrigin::Candidate { tag, .. } = &cause.origin {
+                text.version = Some(tag.clone());
+            }
         } else {
             // The cause's own message often quotes the pod with which the line begins.
-            let line = self.describe_state(diagnosis, assessment);
+            let line = describe_state(diagnosis, assessment);
             let start = line.split("; ").next().unwrap_or_default();
             if cause.is_none_or(|cause| !cause.message.contains(start)) {
-                sentences.push(sentence(&line));
+                text.say(&line, said);
             }
-            heading_of_state(state).to_owned()
+        }
+
+        // The heading and the buttons say all about an approval.
+        if let Some(cause) = cause.filter(|cause| !is_approval(&cause.origin)) {
+            text.say(&cause.message, said);
+            text.sentences.extend(cause.upcoming_action.clone());
+        }
+        text
+    }
+
+    /// Without an operator, the status may be old, so it gives no cause.
+    fn describe_missing_operator(
+        &self,
+        outage: &Outage,
+        diagnosis: &Diagnosis,
+        said: &mut Said,
+    ) -> DiagnosisText {
+        let icon = State::Unknown.icon();
+        let mut text = DiagnosisText::new(icon, "No operator is running", self.steps(diagnosis));
+        if diagnosis.has_no_ready_pod {
+            text.say(NO_POD_IS_READY, said);
+        }
+
+        let description = &outage.description;
+        let last_state = &diagnosis.state.reason_text;
+        text.say(&format!("{description}. Nothing moves until an operator runs."), said);
+        text.say(&format!("When the operator last ran, the target was {last_state}."), said);
+        text
+    }
+
+    /// A member that has only followed its group gets the cause and the steps of the one that led.
+    fn describe_rollback(
+        &self,
+        diagnosis: &Diagnosis,
+        assessment: &Assessment,
+        said: &mut Said,
+    ) -> DiagnosisText {
+        let state = State::RolledBack;
+        let members = &self.snapshot.members;
+        let mut text =
+            DiagnosisText::new(state.icon(), heading_of_state(state), self.steps(diagnosis));
+        let why = explain_rollback(self.snapshot, members);
+        text.say(why.as_deref().unwrap_or(&assessment.line), said);
+
+        if let Some(Leader { member, .. }) = Leader::find(self.snapshot, members) {
+            text.steps = self.steps(&Diagnosis::new(member, &self.prefix, self.options.now));
+            text.member = Some(NamespacedName { name: member.name.clone(), ..self.target_id() });
+        }
+        let cause = diagnosis.cause.as_ref();
+        text.sentences.extend(cause.and_then(|cause| cause.upcoming_action.clone()));
+        text
+    }
+
+    fn steps(&self, diagnosis: &Diagnosis) -> Vec<StepText> {
+        // Nobody can approve or reject a version while Belay only observes.
+        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
+        if self.only_observes() && origin.is_some_and(is_approval) {
+            return Vec::new();
+        }
+
+        // This page already shows what `status` would.
+        let is_useful = |step: &&ShownStep| !step.suggestion.shows_status();
+        let to_text = |step: &ShownStep| StepText {
+            text: step.text.clone(),
+            is_command: step.suggestion.is_command(),
         };
-        // The heading and the steps say all about an approval.
-        if let Some(cause) = cause
-            && !matches!(cause.origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. })
-        {
-            let message = sentence(&cause.message);
-            if !sentences.iter().any(|said| said.to_lowercase().contains(&message.to_lowercase())) {
-                sentences.push(message);
-            }
-            sentences.extend(cause.upcoming_action.clone());
-        }
-        DiagnosisText { heading: Badge::new(state.icon(), heading), sentences, steps }
-    }
-
-    /// The cause, unless it is out of date, or only about a pod that the workload does not need.
-    fn shown_cause<'d>(&self, diagnosis: &'d Diagnosis, state: State) -> Option<&'d Cause> {
-        let is_shown = state != State::Ready && self.snapshot.outage().is_none();
-        diagnosis.cause.as_ref().filter(|_| is_shown)
-    }
-
-    fn describe_state(&self, diagnosis: &Diagnosis, assessment: &Assessment) -> String {
-        let line = &assessment.line;
-        if self.snapshot.outage().is_some() {
-            return format!(
-                "{line}. When it last ran, the target was {}.",
-                diagnosis.state.reason_text
-            );
-        }
-        if line.is_empty() { describe_conditions(&diagnosis.state) } else { line.clone() }
+        diagnosis.next_steps.iter().filter(is_useful).map(to_text).collect()
     }
 
     /// Returns the warnings and notes that the diagnosis at the top does not already show.
-    pub(super) fn remarks(&self, diagnosis: &Diagnosis, assessment: &Assessment) -> Vec<Badge> {
+    pub(super) fn remarks(
+        &self,
+        diagnosis: &Diagnosis,
+        assessment: &Assessment,
+        top: &DiagnosisText,
+        said: &mut Said,
+    ) -> Vec<Badge> {
         let snapshot = self.snapshot;
-        let cause = self.shown_cause(diagnosis, assessment.state);
-        let origin = cause.map(|cause| &cause.origin);
+        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
 
         let mut warnings = Vec::new();
-        if origin != Some(&CauseOrigin::Rollback) {
-            warnings.extend(diagnosis.rollback_reason.clone());
+        if assessment.state != State::RolledBack
+            && let Some(reason) = &diagnosis.rollback_reason
+        {
+            warnings.push(explain_rollback(snapshot, &snapshot.members).unwrap_or(reason.clone()));
         }
-        if !matches!(origin, Some(CauseOrigin::Selection | CauseOrigin::Stall)) {
+        if origin != Some(&CauseOrigin::Stall) {
             let unclear = diagnosis.stuck_release.iter().filter(|stuck| stuck.gated.is_none());
             warnings.extend(unclear.map(|stuck| stuck.line.clone()));
         }
-        let said = format!("{} {}", cause.map_or("", |cause| &cause.message), assessment.line);
-        warnings.extend(diagnosis.pods.fault_missing_from(&said));
+        // The cause or the line may name the fault, but counts only if the page has shown it.
+        let quoted = diagnosis.cause.iter().map(|cause| &cause.message).chain([&assessment.line]);
+        let shown: Vec<_> = quoted.filter(|text| said.has(text)).cloned().collect();
+        warnings.extend(diagnosis.pods.fault_missing_from(&shown.join(" ")));
         warnings.extend(diagnosis.doubt_about_block.clone());
         warnings.extend(self.view.reverted().map(|reverted| reverted.line));
         warnings.extend(diagnosis.setup_faults().map(|problem| problem.message.clone()));
@@ -124,20 +197,38 @@ impl PageInputs<'_> {
         let member = FailingMember::find(snapshot, assessment.state, self.options.now);
         let mut remarks = Vec::new();
         if let Some(member) = &member
-            && assessment.state != State::Ready
+            && top.member.as_ref().is_none_or(|named| named.name != member.name)
         {
-            remarks.push(Badge::new(Icon::Bad, member.to_string()));
+            remarks.push((Icon::Bad, member.to_string()));
         }
-        remarks.extend(warnings.into_iter().map(|text| Badge::new(Icon::Warn, text)));
+        remarks.extend(warnings.into_iter().map(|text| (Icon::Warn, text)));
         for remark in &diagnosis.remarks {
             if remark.note == Some(Note::MemberFails) && member.is_some() {
                 continue;
             }
             let icon = if remark.is_warning { Icon::Warn } else { Icon::Idle };
-            remarks.push(Badge::new(icon, sentence(&remark.message)));
+            remarks.push((icon, remark.message.clone()));
         }
-        remarks
+
+        remarks.retain(|(_, text)| said.is_new(text));
+        remarks.into_iter().map(|(icon, text)| Badge::new(icon, sentence(&text))).collect()
     }
+}
+
+fn is_approval(origin: &CauseOrigin) -> bool {
+    matches!(origin, CauseOrigin::Candidate { gate: Some(Gate::Approval), .. })
+}
+
+fn describe_state(diagnosis: &Diagnosis, assessment: &Assessment) -> String {
+    let line = &assessment.line;
+    if line.is_empty() {
+        return describe_conditions(&diagnosis.state);
+    }
+
+    // The count adds nothing once the page has said that no pod is ready.
+    let count = assessment.pods.filter(|_| diagnosis.has_no_ready_pod).map(|pods| pods.to_string());
+    let rest = count.and_then(|count| line.strip_prefix(&count));
+    rest.map_or(line.as_str(), |rest| rest.trim_start_matches("; ")).to_owned()
 }
 
 /// Whether the cause is what gives the target its state. A hold, for example, does not explain why
@@ -147,7 +238,8 @@ fn explains(cause: &Cause, state: State) -> bool {
         CauseOrigin::Pod | CauseOrigin::State => true,
         CauseOrigin::Stall => state == State::Stalled,
         CauseOrigin::Rollback => state == State::RolledBack,
-        _ if state.is_about_pods() => false,
+        CauseOrigin::Observing => state == State::Observed,
+        _ if state.is_about_pods() || state == State::Observed => false,
         _ => {
             state != State::NeedsAttention
                 || matches!(cause.severity, Severity::Broken | Severity::Unclear)
@@ -159,8 +251,10 @@ fn heading_of_state(state: State) -> &'static str {
     match state {
         State::Outage => "The workload has an outage",
         State::Failing => "Pods are failing",
+        State::RolledBack => "The last update was rolled back",
         State::PodsMissing => "Pods are missing",
         State::Unknown => "The state is unknown",
+        State::Observed => "Belay only observes this workload",
         State::Ready => "Nothing needs a person",
         _ => state.label(),
     }
@@ -177,9 +271,9 @@ fn heading(cause: &Cause, diagnosis: &Diagnosis) -> String {
         CauseOrigin::Pod if diagnosis.pods.are_missing() => "Pods are missing",
         CauseOrigin::Pod => "A pod is failing",
         CauseOrigin::Hold => "Updates are on hold",
-        CauseOrigin::Rollback => "The last update was rolled back",
+        CauseOrigin::Rollback => heading_of_state(State::RolledBack),
         CauseOrigin::Selection => "The next version is unclear",
-        CauseOrigin::Observing => "Belay only observes this workload",
+        CauseOrigin::Observing => heading_of_state(State::Observed),
     };
     text.to_owned()
 }

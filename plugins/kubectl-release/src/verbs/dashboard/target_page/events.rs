@@ -3,14 +3,15 @@
 use belay_api::reasons::HealthyReason;
 use belay_engine::{history::reason, stored::rejected::Rejected};
 
-use super::{Badge, PageInputs};
+use super::{Badge, PageInputs, said::Said};
 use crate::{
     facts::{
         history::describe_initiator,
         plan::running_version,
-        timeline::{DEPLOYED, NOT_ROLLED_BACK, ROLLED_BACK, ROLLING_BACK},
+        state::outages::OUTAGE,
+        timeline::{DEPLOYED, NOT_ROLLED_BACK, ROLLED_BACK, ROLLING_BACK, TimelineRow},
     },
-    print::Icon,
+    print::{Icon, Paint},
     verbs::{
         dashboard::{
             action::Button,
@@ -57,14 +58,19 @@ impl PageInputs<'_> {
         rejections.map(event).collect()
     }
 
-    pub(super) fn events(&self) -> Vec<TimelineEvent> {
+    /// Leaves out the causes that the page has `said` above the timeline.
+    pub(super) fn events(&self, said: &Said) -> Vec<TimelineEvent> {
         let mut seen_versions = Vec::new();
         let mut events = self.rejections();
-        for change in timeline_of(self.snapshot, &self.prefix) {
+        let changes = timeline_of(self.snapshot, &self.prefix);
+        for (change, note) in changes.iter().zip(notes_without_repeats(&changes, said)) {
             // A version gets its button only at its newest event.
             let version = change.version.as_deref();
-            let is_newest = version.is_some() && !seen_versions.contains(&change.version);
-            seen_versions.push(change.version.clone());
+            let is_outage = change.event == OUTAGE;
+            let is_newest = !is_outage && version.is_some() && !seen_versions.contains(&version);
+            if !is_outage {
+                seen_versions.push(version);
+            }
             let is_running = version == Some(running_version(self.snapshot));
 
             let is_rolling_out =
@@ -72,7 +78,7 @@ impl PageInputs<'_> {
 
             let icon = match icon_of(change.paint()) {
                 _ if is_rolling_out => Icon::Busy,
-                _ if change.until.is_some() => Icon::Idle,
+                _ if change.until.is_some() && !is_outage => Icon::Idle,
                 // Only the event that brought the running version looks good. Others are history.
                 Icon::Good if !(is_newest && is_running) => Icon::Idle,
                 icon => icon,
@@ -89,7 +95,7 @@ impl PageInputs<'_> {
                 action.push_str(" to");
             }
 
-            let notes: Vec<_> = change.note.iter().cloned().chain(change.describe_end()).collect();
+            let notes: Vec<_> = note.into_iter().chain(change.describe_end()).collect();
             events.push(TimelineEvent {
                 action: Badge::new(icon, action),
                 by: change
@@ -99,10 +105,32 @@ impl PageInputs<'_> {
                 link: change.url.as_deref().and_then(web_link),
                 time: Some(Moment::new(change.time, self.options)),
                 button: if is_newest && !is_running { self.rollback_button(version) } else { None },
-                version: change.version,
+                version: change.version.clone(),
                 note: (!notes.is_empty()).then(|| notes.join("; ")),
             });
         }
         events
     }
+}
+
+/// Returns each row's note. A failure's cause is given once: above the timeline, or else in the
+/// failure's own row, and not again in the reason of its rollback.
+fn notes_without_repeats(changes: &[TimelineRow], said: &Said) -> Vec<Option<String>> {
+    let is_failure = |change: &TimelineRow| change.paint() == Paint::Bad;
+    let failures = changes.iter().filter(|change| is_failure(change));
+    let causes: Vec<_> = failures.filter_map(|failure| failure.note.as_deref()).collect();
+
+    let shorten = |change: &TimelineRow| {
+        let note = change.note.as_deref()?;
+        if is_failure(change) {
+            // The diagnosis is about an outage for as long as that lasts.
+            let is_above = change.until.is_none() && (change.event == OUTAGE || said.has(note));
+            return (!is_above).then(|| note.to_owned());
+        }
+
+        let without_cause =
+            causes.iter().find_map(|cause| note.strip_suffix(cause)?.strip_suffix(": "));
+        Some(without_cause.unwrap_or(note).to_owned())
+    };
+    changes.iter().map(shorten).collect()
 }

@@ -4,8 +4,10 @@
 mod details;
 mod diagnosis;
 mod events;
+mod offers;
 mod owners;
 mod pods;
+mod said;
 mod versions;
 
 use askama::Template;
@@ -14,7 +16,7 @@ use belay_engine::annotations::Source;
 
 use self::{
     details::KeyFact, diagnosis::DiagnosisText, events::TimelineEvent, owners::OwnerRow,
-    pods::PodGroup, versions::WaitingVersion,
+    pods::PodGroup, said::Said, versions::WaitingVersion,
 };
 use super::{
     action::{Action, ActionVerb, Button},
@@ -31,7 +33,7 @@ use crate::{
         live::LiveContainer,
         pipeline::{self, ListedPipeline},
         plan::Destination,
-        snapshot::{NamespacedName, Outage, Snapshot},
+        snapshot::{NamespacedName, Snapshot},
         state::State,
     },
     print::Icon,
@@ -46,13 +48,12 @@ pub(super) struct TargetPage {
     buttons: Vec<Button>,
     /// Why buttons are missing, if the person lacks a permission.
     lack_of_rights: Option<String>,
-    outages: Vec<Outage>,
     /// What could not be read.
     notices: Vec<String>,
     /// `None` for a target that a pipeline deploys.
     diagnosis: Option<DiagnosisText>,
-    /// What a person can do about the approval that the diagnosis asks for.
-    approval_buttons: Vec<Button>,
+    /// The waiting version that the diagnosis is about. It is not among `versions`.
+    diagnosed_version: Option<WaitingVersion>,
     changes: Option<Changes>,
     last_lines: Option<LastLines>,
     remarks: Vec<Badge>,
@@ -118,17 +119,16 @@ impl TargetPage {
             state: State::Unknown.into(),
             buttons: inputs.buttons(),
             lack_of_rights,
-            outages: snapshot.outage().into_iter().cloned().collect(),
             notices: inputs.notices(),
             diagnosis: None,
-            approval_buttons: Vec::new(),
+            diagnosed_version: None,
             changes: None,
             last_lines: None,
             remarks: Vec::new(),
             details: inputs.details(),
             versions: inputs.waiting_versions(),
             pods: inputs.pods(),
-            events: inputs.events(),
+            events: Vec::new(),
             owners: inputs.owners(),
         };
 
@@ -140,19 +140,44 @@ impl TargetPage {
             if let Some(listed) = ListedPipeline::from_snapshot(snapshot, &inputs.prefix) {
                 page.state = listed.assessment.state.into();
             }
+            page.events = inputs.events(&mut Said::default());
             return page;
         }
 
         let diagnosis = Diagnosis::new(snapshot, &inputs.prefix, options.now);
         let assessment = inputs.view.assess(options.now);
         page.state = assessment.state.into();
-        page.diagnosis = Some(inputs.diagnosis_text(&diagnosis, &assessment));
-        page.approval_buttons = inputs.approval_buttons(&diagnosis);
         page.changes.clone_from(&diagnosis.changes);
         page.last_lines = LastLines::find(snapshot, &inputs.prefix, options.now);
-        page.remarks = inputs.remarks(&diagnosis, &assessment);
+
+        let said = &mut Said::default();
+        let text = inputs.diagnosis_text(&diagnosis, &assessment, said);
+        page.diagnosed_version = page.take_version(text.version.as_deref());
+        page.remarks = inputs.remarks(&diagnosis, &assessment, &text, said);
         page.remarks.extend(automation::rows(snapshot).iter().map(Badge::from));
+        page.events = inputs.events(said);
+        page.diagnosis = Some(text);
+
+        if assessment.state.is_about_pods() {
+            page.remove_green();
+        }
         page
+    }
+
+    fn take_version(&mut self, tag: Option<&str>) -> Option<WaitingVersion> {
+        let index = self.versions.iter().position(|version| Some(&*version.tag) == tag)?;
+        Some(self.versions.remove(index))
+    }
+
+    /// While pods fail or are missing, a green mark would be taken for an all-clear.
+    fn remove_green(&mut self) {
+        let events = self.events.iter_mut().map(|event| &mut event.action);
+        let pods = self.pods.iter_mut().flat_map(|group| &mut group.pods).map(|pod| &mut pod.state);
+        for badge in events.chain(pods).chain(&mut self.remarks) {
+            if badge.tone == tone(Icon::Good) {
+                badge.tone = tone(Icon::Idle);
+            }
+        }
     }
 }
 
@@ -175,7 +200,7 @@ impl PageInputs<'_> {
     }
 
     fn button(&self, verb: ActionVerb, version: Option<&str>) -> Option<Button> {
-        if !self.permissions.allow(verb) {
+        if !self.permissions.allow(verb) || !self.can_succeed(verb, version) {
             return None;
         }
         // Belay cannot hold a target that a pipeline deploys.
@@ -218,9 +243,7 @@ impl PageInputs<'_> {
             if !is_held {
                 buttons.extend(self.button(ActionVerb::Hold, None));
             }
-            if !self.view.summary.is_in_observe_mode() {
-                buttons.extend(self.button(ActionVerb::Deploy, None));
-            }
+            buttons.extend(self.button(ActionVerb::Deploy, None));
         }
         buttons.extend(self.rollback_button(None));
         buttons

@@ -1,4 +1,8 @@
-use belay_api::{reasons::TargetReadyReason, shell::ClusterFlags, target::Note};
+use belay_api::{
+    reasons::TargetReadyReason,
+    shell::ClusterFlags,
+    target::{Gate, Note},
+};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
@@ -53,7 +57,10 @@ fn snapshot(text: &str, gate: &str) -> Snapshot {
                 "fieldsV1": { "f:spec": { "f:replicas": {} } },
             }],
         },
-        "spec": { "template": { "spec": { "containers": [{ "name": "app", "image": text }] } } },
+        "spec": { "template": { "spec": { "containers": [
+            { "name": "app", "image": format!("acme/cart:1{text}") },
+        ] } } },
+        "status": { "availableReplicas": 1 },
     });
     let release = json!({
         "metadata": { "name": "cart-1" },
@@ -62,12 +69,17 @@ fn snapshot(text: &str, gate: &str) -> Snapshot {
         ] },
         "status": { "activations": [{ "ordinal": 1, "startTime": TIME, "initiator": text }] },
     });
+    let waiting = json!({
+        "metadata": { "name": "cart-2" },
+        "config": { "targetName": "cart", "revisions": [{ "name": "application", "id": "v2" }] },
+        "status": { "images": [{ "container": "app", "asked": "acme/cart:2" }] },
+    });
     Snapshot {
         namespace: "shop".to_owned(),
         name: "cart".to_owned(),
         target: Fact::Known(Some(object(target))),
         workload: Fact::Known(Some(from_value(workload).unwrap())),
-        releases: Fact::Known(vec![object(release)]),
+        releases: Fact::Known(vec![object(release), object(waiting)]),
         pods: Fact::Unknown(UnknownReason::Forbidden(text.to_owned())),
         ..Snapshot::default()
     }
@@ -80,6 +92,13 @@ fn html(snapshot: &Snapshot, can_act: bool) -> String {
         may_create_rollbacks: can_act,
     };
     render(&TargetPage::new(snapshot, Some(permissions), &options())).unwrap()
+}
+
+fn offered_verbs(html: &str) -> Vec<&str> {
+    let links = html.split("action?verb=").skip(1);
+    let verbs = links.filter_map(|link| link.split('&').next());
+    // That button depends on the history, and not on a gate.
+    verbs.filter(|verb| *verb != "rollback").collect()
 }
 
 /// The heading and the sentences of the diagnosis at the top of a target's page.
@@ -124,8 +143,7 @@ fn text_from_the_cluster_stays_text() {
 }
 
 #[rstest]
-// The banner has these two buttons too.
-#[case("Approval", true, &["hold", "deploy", "reject", "approve", "reject", "approve"])]
+#[case("Approval", true, &["hold", "deploy", "reject", "approve"])]
 #[case("Window", true, &["hold", "deploy", "reject", "approve-now"])]
 #[case("Blocked", true, &["hold", "deploy", "allow"])]
 #[case("Lower", true, &["hold", "deploy"])]
@@ -137,11 +155,7 @@ fn the_page_offers_the_actions_that_fit_the_gate(
 ) {
     let html = html(&snapshot("v2", gate), can_act);
 
-    let links = html.split("action?verb=").skip(1);
-    let mut verbs: Vec<_> = links.filter_map(|link| link.split('&').next()).collect();
-    // That button depends on the history, and not on a gate.
-    verbs.retain(|verb| *verb != "rollback");
-    assert_eq!(verbs, expected);
+    assert_eq!(offered_verbs(&html), expected);
     assert_eq!(html.contains("Your Kubernetes role does not let you"), !can_act);
 }
 
@@ -158,4 +172,70 @@ fn the_banner_for_an_approval_has_the_button(
     let (_, rest) = page.split_once(r#"<section id="diagnosis""#).unwrap();
     let (banner, _) = rest.split_once("</section>").unwrap();
     assert_eq!(banner.contains(">Approve<"), has_button, "{banner}");
+}
+
+/// The operator stores a Release of a waiting version only if a person can approve it.
+#[rstest]
+#[case::held_major("Hold", "apply", true, &["hold", "deploy", "reject", "approve"])]
+#[case::held_patch("Hold", "apply", false, &["hold", "deploy", "reject"])]
+#[case::observed("Approval", "observe", true, &["hold", "reject"])]
+#[case::observed_outside_the_range("Range", "observe", false, &["hold"])]
+fn the_page_offers_nothing_that_can_only_fail(
+    #[case] gate: &str,
+    #[case] mode: &str,
+    #[case] is_stored: bool,
+    #[case] expected: &[&str],
+) {
+    let mut snapshot = snapshot("v2", gate);
+    let Fact::Known(Some(workload)) = &mut snapshot.workload else { unreachable!() };
+    let annotations = workload.metadata.annotations.get_or_insert_default();
+    annotations.insert("belay.dev/approval".to_owned(), "major".to_owned());
+    annotations.insert("belay.dev/mode".to_owned(), mode.to_owned());
+    let Fact::Known(releases) = &mut snapshot.releases else { unreachable!() };
+    releases.truncate(1 + usize::from(is_stored));
+
+    assert_eq!(offered_verbs(&html(&snapshot, true)), expected);
+}
+
+#[rstest]
+#[case::beside_an_approval(
+    Scene::new(TargetReadyReason::Ready).candidate("v2", Some(Gate::Approval))
+)]
+#[case::after_a_rollback(Scene::new(TargetReadyReason::RolledBack).ran("v0.5.0", "Failed"))]
+#[case::on_hold(Scene::new(TargetReadyReason::Held))]
+fn a_failing_pod_leads_the_page_and_nothing_is_green(#[case] scene: Scene) {
+    let snapshot = scene.ran("0.4.0", "Healthy").pod_waits("CreateContainerConfigError").snapshot();
+
+    let diagnosis = diagnosis_on_page(&snapshot, at(NOW));
+    let html = html(&snapshot, true);
+
+    let (heading, sentences) = diagnosis.split_once(": ").unwrap();
+    assert!(heading.ends_with("failing") && sentences.contains("manifest unknown"), "{diagnosis}");
+    assert!(html.contains(r#"class="badge bad">Failing"#) && !html.contains("good"), "{html}");
+}
+
+#[test]
+fn the_timeline_has_the_outage_that_lasts_and_those_that_have_ended() {
+    let scene =
+        Scene::new(TargetReadyReason::Failed).saying("no node").note(Note::Outage, "no node");
+    let mut snapshot = scene.ran("0.4.0", "Healthy").snapshot();
+    let log = json!([
+        { "start": at(910), "end": at(940), "cause": "no disk" },
+        { "start": at(0), "cause": "no node" },
+    ]);
+    let Fact::Known(releases) = &mut snapshot.releases else { unreachable!() };
+    let annotations = releases[0].value.metadata.annotations.get_or_insert_default();
+    annotations.insert("belay.dev/outage-log".to_owned(), log.to_string());
+
+    let events = TargetPage::new(&snapshot, None, &options()).events;
+
+    let shown =
+        events.iter().map(|event| (&*event.action.text, event.action.tone, event.note.as_deref()));
+    // The diagnosis has the cause of the outage that lasts.
+    let expected = [
+        ("outage", "bad", Some("no disk; ended after 30s")),
+        ("deployed", "idle", None),
+        ("outage", "bad", None),
+    ];
+    assert_eq!(shown.collect::<Vec<_>>(), expected);
 }

@@ -9,7 +9,6 @@ use belay_engine::{history::tag, stored::approved::Approved};
 use super::{Badge, PageInputs};
 use crate::{
     facts::{
-        diagnosis::{CauseOrigin, Diagnosis},
         obstacle::{is_block, is_eligible, outside_range},
         plan::running_release,
         state::{
@@ -55,32 +54,24 @@ impl PageInputs<'_> {
 
             let icon = match gate.known() {
                 Some(gate) if is_block(gate) => Icon::Bad,
-                Some(gate) if needs_person(gate) => Icon::Warn,
+                Some(gate) if needs_person(gate) && !self.only_observes() => Icon::Warn,
                 _ => Icon::Idle,
+            };
+            // The badge says all about an approval.
+            let message = match gate.known() {
+                Some(Gate::Approval) => String::new(),
+                _ => sentence(&why_it_waits(status, &candidate.tag, self.options.now)),
             };
             versions.push(WaitingVersion {
                 tag: candidate.tag.clone(),
                 gate: Badge::new(icon, phrase_of(gate.known())),
-                message: sentence(&why_it_waits(status, &candidate.tag, self.options.now)),
+                message,
                 notes: links.notes_url(&candidate.tag),
                 comparison: active_tag.and_then(|from| links.comparison_url(from, &candidate.tag)),
                 buttons: self.version_buttons(candidate),
             });
         }
         versions
-    }
-
-    /// The buttons of the version for which the diagnosis asks for an approval, if it does.
-    pub(super) fn approval_buttons(&self, diagnosis: &Diagnosis) -> Vec<Button> {
-        let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
-        let Some(CauseOrigin::Candidate { tag, gate: Some(Gate::Approval) }) = origin else {
-            return Vec::new();
-        };
-
-        let mut candidates =
-            self.snapshot.status().into_iter().flat_map(|status| &status.candidates);
-        let waiting = candidates.find(|candidate| candidate.tag == *tag);
-        waiting.map(|candidate| self.version_buttons(candidate)).unwrap_or_default()
     }
 
     fn version_buttons(&self, candidate: &CandidateStatus) -> Vec<Button> {

@@ -1,0 +1,67 @@
+//! The order of a list of targets, in a terminal and on the dashboard: who needs a person first.
+
+use belay_api::target::TargetStatus;
+
+use super::{Assessment, State};
+use crate::facts::snapshot::NamespacedName;
+
+/// How much a target needs a person, most first. The dashboard has a section for each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    TooFewPods,
+    NeedsPerson,
+    InProgress,
+    Waiting,
+    UpToDate,
+}
+
+impl Urgency {
+    pub const ALL: [Self; 5] =
+        [Self::TooFewPods, Self::NeedsPerson, Self::InProgress, Self::Waiting, Self::UpToDate];
+
+    fn of(assessment: &Assessment) -> Self {
+        if assessment.has_too_few_pods() {
+            return Self::TooFewPods;
+        }
+        match assessment.state {
+            State::Ready => Self::UpToDate,
+            State::Held | State::Observed | State::Waiting => Self::Waiting,
+            State::PodsMissing | State::Progressing => Self::InProgress,
+            _ => Self::NeedsPerson,
+        }
+    }
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::TooFewPods => "Too few pods",
+            Self::NeedsPerson => "Needs a person",
+            Self::InProgress => "In progress",
+            Self::Waiting => "Held or waiting",
+            Self::UpToDate => "Up to date",
+        }
+    }
+}
+
+/// Where a target stands in a list. The fields are compared from the top.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub urgency: Urgency,
+    state: State,
+    /// Whether the target has only followed its group back. The member that led has the block.
+    has_only_followed: bool,
+    target: NamespacedName,
+}
+
+impl Position {
+    /// A target that a pipeline deploys has no `status`.
+    pub fn new(
+        target: NamespacedName,
+        assessment: &Assessment,
+        status: Option<&TargetStatus>,
+    ) -> Self {
+        let state = assessment.state;
+        let has_only_followed =
+            state == State::RolledBack && status.is_some_and(|status| status.blocked.is_empty());
+        Self { urgency: Urgency::of(assessment), state, has_only_followed, target }
+    }
+}
