@@ -9,9 +9,10 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use super::pods::step_for_refusal;
 use crate::{
     history::{
-        analysis_failure, excuse, false_condition, has_failed, last_activation, pod_problem,
+        analysis_failure, excuse, false_condition, has_failed, last_activation, pod_problem, reason,
     },
     notes,
 };
@@ -72,7 +73,14 @@ pub fn failure_sentence(version: &str, release: &Release) -> Option<String> {
 /// What to do about a failed Release after its rollback. That is never a command, because the
 /// failed pods are gone.
 pub fn remedy(failed: &Release) -> Option<NextStep> {
-    let steps = steps_for::<AtFaultReason>(failed, AT_FAULT)
+    let after_comparison = steps_for::<AtFaultReason>(failed, AT_FAULT);
+    if after_comparison.is_none()
+        && reason(failed, "Healthy") == Some(HealthyReason::AdmissionDenied)
+    {
+        return step_for_refusal(failure(failed)?);
+    }
+
+    let steps = after_comparison
         .or_else(|| steps_for::<ContainersStartedReason>(failed, CONTAINERS_STARTED))
         .or_else(|| steps_for::<HealthyReason>(failed, "Healthy"))?;
     steps.iter().copied().find(|step| !step.is_command())

@@ -16,6 +16,12 @@ const CHECK_EVICTION: NextStep =
 const CHECK_NODE: NextStep = NextStep::Advice(
     "check that node; if it is off for good, delete it, so that Kubernetes replaces its pods",
 );
+const SET_RESOURCES: NextStep = NextStep::Advice(
+    "give the containers the requests and limits that the namespace's quota or LimitRange demands",
+);
+
+/// What the admission plugins ResourceQuota and LimitRanger say about a pod's resources.
+const RESOURCE_PHRASES: [&str; 3] = ["failed quota: ", " usage per ", " to request ratio per "];
 
 /// The step that belongs to a cause. A crash or an unready pod has none, because only the log can
 /// say what helps.
@@ -24,7 +30,7 @@ pub fn step_for_pods(cause: &PodCause, namespace: &str) -> Option<Suggestion> {
         PodCause::Container(cause) => step_for_container(&cause.failure),
         PodCause::Unschedulable { .. } => first_step(HealthyReason::Unschedulable),
         PodCause::NotCreated { is_quota: true, .. } => first_step(HealthyReason::QuotaExceeded),
-        PodCause::NotCreated { is_quota: false, .. } => first_step(HealthyReason::AdmissionDenied),
+        PodCause::NotCreated { is_quota: false, message } => step_for_refusal(message),
         PodCause::NotStarted { .. } => first_step(ContainersStartedReason::EnvironmentNotReady),
         PodCause::OnlyEndedPods { pods } => return Some(delete_pods(pods, namespace)),
         PodCause::Ended { .. } => Some(CHECK_EVICTION),
@@ -32,6 +38,15 @@ pub fn step_for_pods(cause: &PodCause, namespace: &str) -> Option<Suggestion> {
         PodCause::NotReady { .. } | PodCause::OldPodStopping { .. } | PodCause::NoPod => None,
     };
     step.map(Suggestion::from)
+}
+
+/// The step for pods that admission control refuses. Only the API server's words tell a quota or a
+/// LimitRange that the pod does not fit from a policy or a webhook.
+pub(super) fn step_for_refusal(message: &str) -> Option<NextStep> {
+    if RESOURCE_PHRASES.iter().any(|phrase| message.contains(phrase)) {
+        return Some(SET_RESOURCES);
+    }
+    first_step(HealthyReason::AdmissionDenied)
 }
 
 fn step_for_container(failure: &ContainerFailure) -> Option<NextStep> {

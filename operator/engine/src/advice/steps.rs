@@ -12,13 +12,13 @@ use belay_api::{
 };
 
 use super::{
-    AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, DEPLOY_A_FIX, Explanation, PUBLISH, PUBLISH_AND_ALLOW,
-    Placeholders, ShownStep, Suggestion,
+    AFTER_HELM_WITH_BELAY, AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE, DEPLOY_A_FIX, Explanation,
+    PUBLISH, PUBLISH_AND_ALLOW, Placeholders, ShownStep, Suggestion,
     own_chart::{CORRECT_PROXY_PASSWORD, RESTORE_ROLES},
     remedy,
 };
 use crate::{
-    annotations::is_kubectl,
+    annotations::{is_helm, is_kubectl},
     history::{activations, changed_by, excuse, is_proven, reason, tag, was_piped_since},
     notes::{has_note, lacks_permission, proxy_refuses_password},
 };
@@ -42,6 +42,8 @@ pub struct Adviser<'a> {
     pub is_breaker_open: bool,
     /// Whether the target is in the mode `manual`.
     pub is_manual: bool,
+    /// Whether the workload has the annotation `checked`, which Helm removes without `belay`.
+    pub is_checked: bool,
 }
 
 /// The advice for one target, after [`Adviser::make_safe`] has checked it.
@@ -84,7 +86,7 @@ impl Adviser<'_> {
     /// way if the status shows another one.
     pub fn steps_for_stall(&self) -> Vec<Suggestion> {
         if self.stall() == Some(StalledReason::TugOfWar)
-            && let Some(steps) = self.steps_after_kubectl()
+            && let Some(steps) = self.steps_after_revert()
         {
             return steps;
         }
@@ -103,19 +105,23 @@ impl Adviser<'_> {
         vec![step.into()]
     }
 
-    /// The steps for an image that kubectl has put back, or `None` if another tool was the last to
-    /// change it. The usual steps are about Helm, which such a user may not have.
-    pub fn steps_after_kubectl(&self) -> Option<Vec<Suggestion>> {
+    /// The steps for an image that was put back, or `None` if the usual steps hold. Those ask for
+    /// the post-renderer's flag, which kubectl does not take, and which Helm may have had.
+    pub fn steps_after_revert(&self) -> Option<Vec<Suggestion>> {
         let changes = self.releases.iter().flat_map(|release| {
             activations(release).iter().filter_map(|run| Some((run, changed_by(release, run)?)))
         });
         let (replaced, manager) = changes.max_by_key(|(run, _)| &run.end_time)?;
-        if !is_kubectl(&manager) {
-            return None;
-        }
 
-        let is_piped = was_piped_since(self.releases, replaced);
-        let advice = if is_piped { AFTER_RACE_IN_PIPE } else { AFTER_KUBECTL_APPLY };
+        let advice = if is_helm(&manager) && self.is_checked {
+            AFTER_HELM_WITH_BELAY
+        } else if !is_kubectl(&manager) {
+            return None;
+        } else if was_piped_since(self.releases, replaced) {
+            AFTER_RACE_IN_PIPE
+        } else {
+            AFTER_KUBECTL_APPLY
+        };
         Some(vec![NextStep::Advice(advice).into(), NextStep::Owners.into()])
     }
 

@@ -12,7 +12,7 @@ pub struct Situation {
     pub is_untried: bool,
     /// After a failure or a rollback, the version whose pods are known to serve.
     pub serving: Option<String>,
-    /// Another member that is set to another version than `serving`, and that version.
+    /// Another member that has left `serving` for another version, and that version.
     pub member_elsewhere: Option<(String, String)>,
     /// At the end of an outage, whether the workload was only scaled to zero.
     pub has_no_replicas: bool,
@@ -35,6 +35,10 @@ pub struct Situation {
     pub has_own_problem: bool,
     /// What a rollback's cause says besides the failure itself.
     pub remark: Option<String>,
+    /// During a crash, when the update fails unless its pods recover.
+    pub deadline: Option<Timestamp>,
+    /// Whether Belay then rolls back by itself.
+    pub rolls_back_by_itself: bool,
     /// Whether the container that keeps restarting ends with the code 0, which is no crash.
     pub exits_with_0: bool,
 }

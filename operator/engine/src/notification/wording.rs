@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use belay_api::{Duration, NamedValue as _, target::Gate};
 use jiff::Timestamp;
 
-use super::{Event, EventKind, Outlook, chat::Turn};
+use super::{Event, EventKind, Outlook, Situation, chat::Turn};
 use crate::support::{commits, text};
 
 /// The longest value that is shown. It is longer than any command that an event suggests.
@@ -45,8 +45,7 @@ impl Line {
             .extend(event.cause.as_ref().map(|cause| format!("Cause: {}", format_code(cause))));
         sentences.extend(describe_pods(event));
         if event.kind == EventKind::Crashing {
-            sentences
-                .push("The update fails unless its pods recover before the deadline".to_owned());
+            sentences.push(describe_deadline(&event.situation));
         }
         if event.situation.is_rolling_back
             && matches!(event.kind, EventKind::Failed | EventKind::Blocked)
@@ -122,18 +121,34 @@ fn describe_pods(event: &Event) -> Option<String> {
     }
 
     let serving = format_code(event.situation.serving.as_ref()?);
-    let own_pods =
-        format!("{} still has pods of {serving}", format_code(&with_slash(&event.target)));
+    let in_target =
+        format!("{serving} still serves in {}", format_code(&with_slash(&event.target)));
+    let is_in_update = matches!(event.kind, EventKind::Crashing | EventKind::Failed);
     Some(match &event.situation.member_elsewhere {
         Some((member, version)) => format!(
-            "The members differ: {own_pods}, and {} is set to {}",
+            "{in_target}, but {} is set to {}",
             format_code(&with_slash(member)),
             format_code(version)
         ),
         // The other members go on with the update, even if they have not begun yet.
-        None if event.situation.group.is_some() && event.kind == EventKind::Crashing => own_pods,
+        None if is_in_update && event.situation.group.is_some() => in_target,
+        None if is_in_update => format!("{serving} still serves"),
         None => format!("{serving} serves"),
     })
+}
+
+fn describe_deadline(situation: &Situation) -> String {
+    let outcome = if situation.rolls_back_by_itself {
+        "Belay goes back by itself"
+    } else {
+        "the update fails"
+    };
+    let time = situation.deadline.map_or("the deadline".to_owned(), format_time);
+    format!("Unless the new pods recover, {outcome} at {time}")
+}
+
+fn format_time(time: Timestamp) -> String {
+    time.strftime("%H:%M UTC").to_string()
 }
 
 fn describe_outlook(version: &str, outlook: Outlook, now: Timestamp) -> String {
@@ -142,7 +157,7 @@ fn describe_outlook(version: &str, outlook: Outlook, now: Timestamp) -> String {
         Outlook::Retry(time) => {
             let seconds = u64::try_from(time.duration_since(now).as_secs()).unwrap_or_default();
             let wait = Duration::from_secs(seconds.next_multiple_of(60).max(60));
-            format!("Belay tries {version} again in {wait}, at {}", time.strftime("%H:%M UTC"))
+            format!("Belay tries {version} again in {wait}, at {}", format_time(time))
         }
         Outlook::NeedsPerson => {
             format!("Belay does not try {version} again until a person allows it")
@@ -291,7 +306,6 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::notification::Situation;
 
     #[rstest]
     #[case("v1.2.3-rc.1+b_7", "`v1.2.3-rc.1+b_7`")]

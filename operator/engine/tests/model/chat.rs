@@ -160,9 +160,32 @@ fn a_chat_does_not_say_that_one_version_serves_while_the_members_differ() {
 
     let chat = shop.read_chat();
     assert!(
-        chat.contains("`web` still has pods of `v1.0.0`") && !chat.contains(" serves"),
+        chat.contains("`v1.0.0` still serves in `web`") && !chat.contains(" serves."),
         "{chat}"
     );
+}
+
+#[rstest]
+#[case::by_default(None, "Belay goes back by itself at 09:11 UTC")]
+#[case::on_failure_stop(Some("stop"), "the update fails at 09:11 UTC")]
+fn members_that_crash_alike_get_one_line_with_what_follows(
+    #[case] on_failure: Option<&str>,
+    #[case] outcome: &str,
+) {
+    let mut shop = group();
+    shop.annotate("fail-fast", None);
+    shop.annotate("on-failure", on_failure);
+    shop.work(HOUR).unwrap();
+    shop.chat = Some(Channel::default());
+
+    shop.members[1].crashing.insert(image(NEW));
+    crash(&mut shop);
+    shop.work(300).unwrap();
+
+    let chat = shop.read_chat();
+    let [line] = chat.lines().collect::<Vec<_>>()[..] else { panic!("{chat}") };
+    assert!(line.contains("`v1.0.0` still serves") && line.contains(outcome), "{chat}");
+    assert!(!line.contains("`jobs` is set to"), "{chat}");
 }
 
 #[rstest]

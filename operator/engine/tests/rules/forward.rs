@@ -344,6 +344,7 @@ pub(crate) fn steps_for_stall(case: &mut Case) -> Vec<String> {
         has_window: false,
         is_breaker_open: false,
         is_manual: false,
+        is_checked: false,
     };
     adviser.steps_for_stall().iter().filter_map(|step| placeholders.show(step)).collect()
 }

@@ -31,6 +31,7 @@ pub mod short_tag;
 pub mod skipped_hook;
 pub mod snapshot;
 pub mod state;
+pub mod stopped_helm;
 pub mod summary;
 pub mod timeline;
 pub mod undone;

@@ -41,6 +41,11 @@ impl PodLine {
         self.icon == Icon::Bad
     }
 
+    /// Whether both pods have the same kind of problem, in the same container.
+    pub fn shares_problem_with(&self, other: &Self) -> bool {
+        self.has_problem() && self.status == other.status && self.container == other.container
+    }
+
     /// Formats it for a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
     pub fn log_line(&self) -> String {
         if let Some(container) = &self.container

@@ -18,6 +18,7 @@ use crate::{
         pipeline,
         snapshot::Snapshot,
         state::{FailingMember, State},
+        stopped_helm::StoppedRevision,
         undone::UndoneUpgrade,
     },
     print::{
@@ -134,6 +135,10 @@ impl WhyReport {
             && !report.mentions(&upgrade.cause)
         {
             report.add_row("undone", Icon::Warn, upgrade.sentence);
+        }
+        if let Some(stopped) = StoppedRevision::find(snapshot) {
+            report.add_row("helm", Icon::Warn, stopped.describe());
+            report.next_steps.extend(stopped.steps(&snapshot.cluster_flags, &prefix));
         }
         report.add_warnings(snapshot, &prefix, &diagnosis);
         report

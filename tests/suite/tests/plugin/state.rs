@@ -35,7 +35,7 @@ async fn a_wait_for_ready_goes_on_while_no_pod_is_available() -> Result<()> {
 
     let_pods_become(&bed, "web", "never-ready").await?;
 
-    says(&bed, "status web", &["Ready ⚠  Pods missing"]).await?;
+    says(&bed, "status web", &["Pods missing ⚠"]).await?;
     has(&run(&bed, "status").await.1, &["/web: ", "run: kubectl release why web"])?;
     let (exit, printed) = run(&bed, "status web --until ready --timeout 1s").await;
     ensure!(exit == Exit::Timeout, "{printed}");

@@ -72,6 +72,7 @@ impl<'a> NotifiedTarget<'a> {
             has_window: self.setting(AnnotationKey::Window).is_some(),
             is_breaker_open: self.is_breaker_open(),
             is_manual: self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL),
+            is_checked: self.setting(AnnotationKey::Checked).is_some(),
         }
     }
 

@@ -1,13 +1,16 @@
 //! Works out the [`Situation`] of an event: what serves, and what happens next.
 
-use belay_api::{Release, annotations::AnnotationKey};
+use belay_api::{
+    NamedValue as _, Release,
+    annotations::{AnnotationKey, OnFailure},
+};
 
 use super::NotifiedTarget;
 use crate::{
     group::Peer,
     history::{
-        has_ended, has_finished_rollout, is_healthy, is_under_way, last_activation,
-        open_activation, tag,
+        has_ended, has_finished_rollout, is_healthy, is_proven, is_under_way, is_written_by_other,
+        last_activation, open_activation, tag, true_condition,
     },
     notification::{EventKind, Outlook, Situation},
     order::Order,
@@ -38,7 +41,10 @@ impl NotifiedTarget<'_> {
                 situation.outlook = self.release_of(from).and_then(|left| self.outlook(left));
                 situation.serving = self.if_available(to);
             }
-            EventKind::Crashing => situation.serving = self.if_still_serving(from),
+            EventKind::Crashing => {
+                situation.serving = self.if_still_serving(from);
+                situation.rolls_back_by_itself = self.would_roll_back(from, to);
+            }
             EventKind::Failed | EventKind::Blocked => {
                 let Some(release) = self.release_of(to) else { return situation };
                 situation.is_down = self.is_down();
@@ -67,16 +73,28 @@ impl NotifiedTarget<'_> {
     }
 
     /// A chat hears of a rollback once the members that are behind have followed it, so those do
-    /// not count.
+    /// not count. Neither does a member that still has old pods, as this target does.
     fn member_elsewhere(&self, situation: &Situation) -> Option<(String, String)> {
         let serving = situation.serving.as_deref()?;
         self.group.members().iter().find_map(|peer| {
             let member = peer.summary(self.settings);
             let version = tag(member.active.as_deref()?);
-            let counts =
-                member.name != self.target && !situation.members_behind.contains(&member.name);
+            let rollout = &peer.workload.rollout;
+            let counts = member.name != self.target
+                && !situation.members_behind.contains(&member.name)
+                && rollout.replicas <= rollout.updated;
             (counts && version != serving).then(|| (member.name.clone(), version.to_owned()))
         })
+    }
+
+    /// Whether the failure of an update is known to lead to a rollback.
+    fn would_roll_back(&self, previous: Option<&str>, updated: Option<&str>) -> bool {
+        let has_way_back = self.release_of(previous).is_some_and(|previous| {
+            is_proven(previous) && true_condition(previous, "Blocked").is_none()
+        });
+        has_way_back
+            && self.release_of(updated).is_some_and(|updated| !is_written_by_other(updated))
+            && self.setting(AnnotationKey::OnFailure) != Some(OnFailure::Stop.as_str())
     }
 
     fn outlook(&self, release: &Release) -> Option<Outlook> {

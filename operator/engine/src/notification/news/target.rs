@@ -5,8 +5,9 @@ use belay_api::{
     annotations::AnnotationKey,
     conditions::{find, find_true},
     reasons::{PassiveReason, PolicyProblem, RollbackBlockedReason},
-    target::{Gate, Note, StalledReason, TargetStatus},
+    target::{Gate, Note, StalledReason, TargetStatus, WaitReason},
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{NotifiedTarget, clip_cause, has_reason};
@@ -155,6 +156,7 @@ impl NotifiedTarget<'_> {
 
         let mut event = self.update_event(EventKind::Crashing, unjudged, note);
         event.situation.exits_with_0 = has_note(&after.conditions, Note::ContainerExits);
+        event.situation.deadline = deadline(after);
         Some(event)
     }
 
@@ -226,6 +228,15 @@ impl NotifiedTarget<'_> {
 
 pub(super) fn running_tag(status: &TargetStatus) -> Option<&str> {
     status.current.as_ref()?.tag.as_deref()
+}
+
+/// When the rollout fails unless it makes progress.
+fn deadline(status: &TargetStatus) -> Option<Timestamp> {
+    let waiting = status.waiting.as_ref()?;
+    if waiting.reason.known() != Some(WaitReason::Deadline) {
+        return None;
+    }
+    Some(waiting.until.as_ref()?.0)
 }
 
 fn is_stalled_before_planning(status: &TargetStatus) -> bool {

@@ -18,8 +18,8 @@ use super::{
     meaning::{ForeignChange, Meaning, Method},
 };
 use crate::{
-    advice::{AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE},
-    annotations::is_kubectl,
+    advice::{AFTER_HELM_WITH_BELAY, AFTER_KUBECTL_APPLY, AFTER_RACE_IN_PIPE},
+    annotations::{is_helm, is_kubectl},
     history::{has_failed, is_known_to_fail, is_same, tag},
     plan::{
         findings::{Findings, Progress, Stall, gitops_message},
@@ -226,10 +226,13 @@ fn reverts(target: &Target<'_>) -> impl Iterator<Item = Timestamp> {
 
 fn describe_revert(target: &Target<'_>, change: &ForeignChange<'_>) -> String {
     let manager = change.manager;
+    let checked = target.workload.annotation(&target.operator.prefix, AnnotationKey::Checked);
     let advice = if change.method == Method::Pipe {
         AFTER_RACE_IN_PIPE
     } else if is_kubectl(manager) {
         AFTER_KUBECTL_APPLY
+    } else if is_helm(manager) && checked.is_some() {
+        AFTER_HELM_WITH_BELAY
     } else {
         "a post-renderer would keep the image"
     };

@@ -259,7 +259,9 @@ fn from_pods(evidence: &Evidence<'_>) -> Option<Cause> {
     };
     let name = reason.map_or(Note::PodProblem.as_str(), NamedValue::as_str);
     let cause = Cause::new(CauseOrigin::Pod, Severity::Broken, UpdateStep::Rollout, name);
-    let explanation = reason.map(Explanation::from_reason);
+    // The step for a refusal depends on who refuses, which only the fault itself tells.
+    let explained = reason.filter(|reason| *reason != HealthyReason::AdmissionDenied);
+    let explanation = explained.map(Explanation::from_reason);
     Some(Cause { explanation, ..cause.with_message(&fault.to_string()) })
 }
 

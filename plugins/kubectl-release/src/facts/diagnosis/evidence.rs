@@ -3,12 +3,12 @@
 use belay_api::{
     AnnotationPrefix,
     reasons::{ActiveReason, TargetReadyReason},
-    target::{Gate, StalledReason, TargetStatus},
+    target::{Gate, Note, StalledReason, TargetStatus},
 };
 use belay_engine::{
     advice::Placeholders,
     history::{self, is_same_tag, is_written_by_other, last_activation, open_activation, tag},
-    notes::{has_foreign_rollout, template_change},
+    notes::{has_foreign_rollout, has_note, template_change},
 };
 use jiff::Timestamp;
 
@@ -102,6 +102,8 @@ impl Evidence<'_> {
 
         self.state.reason == Some(TargetReadyReason::Failed)
             || matches!(self.stall(), Some(Broken | RollbackFailed | StuckPod))
+            // A stall takes the place of the state `Failed`.
+            || (self.state.stalled.is_some() && has_note(&self.status.conditions, Note::Outage))
     }
 
     /// Whether pods fail or do not come up, or none serves.

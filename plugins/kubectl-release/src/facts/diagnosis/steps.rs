@@ -72,6 +72,7 @@ pub(super) fn find(
         has_window: window.is_some(),
         is_breaker_open: waits_for == Some(WaitReason::BreakerOpen),
         is_manual: evidence.live.is_some_and(|live| live.is_in_manual_mode(evidence.prefix)),
+        is_checked: evidence.live.is_some_and(|live| live.checked(evidence.prefix).is_some()),
     };
 
     let faults = setup.iter().filter(|problem| !problem.is_guess);
@@ -90,9 +91,14 @@ pub(super) fn find(
 
     if let Some(cause) = cause {
         let is_about_pods = matches!(cause.origin, CauseOrigin::Pod | CauseOrigin::Progress);
-        let shows_fault = is_about_pods || evidence.has_no_ready_pod();
+        // The steps of a stall that has another cause would leave the pods out.
+        let is_beside_stall = cause.origin == CauseOrigin::Stall && !evidence.has_failed();
+        let shows_fault = is_about_pods || is_beside_stall || evidence.has_no_ready_pod();
         if shows_fault && evidence.pods.has_fault() && !is_incident(evidence) {
             proposed.extend(step_for_cause_in_pods(evidence));
+            if is_beside_stall {
+                proposed.extend(command_for_log(evidence));
+            }
         }
         proposed.extend(for_cause(evidence, &adviser, cause));
         if can_end_failing_update(evidence) && !is_incident(evidence) {
@@ -293,7 +299,7 @@ fn replace_refused_approval(steps: &mut Vec<ShownStep>, evidence: &Evidence<'_>)
 
 fn for_cause(evidence: &Evidence<'_>, adviser: &Adviser<'_>, cause: &Cause) -> Vec<Suggestion> {
     if cause.reason.parse().ok() == Some(ProgressingReason::ImageReverted)
-        && let Some(steps) = adviser.steps_after_kubectl()
+        && let Some(steps) = adviser.steps_after_revert()
     {
         return steps;
     }

@@ -266,6 +266,24 @@ fn every_phase_of_a_crash_loop_reads_the_same(
     );
 }
 
+#[rstest]
+fn only_helm_without_the_post_renderer_is_asked_for_its_flag(
+    #[values(
+        Scene::progressing(ProgressingReason::ImageReverted),
+        stalled(StalledReason::TugOfWar)
+    )]
+    scene: Scene,
+    #[values(false, true)] has_used_flag: bool,
+) {
+    let scene = if has_used_flag { scene.annotated("checked", "no-hook") } else { scene };
+    let mut scene = scene.ran("v0.5.0", "Healthy");
+    scene.releases[0]["status"]["activations"][0]["message"] = "ChangedBy:helm".into();
+
+    let steps = scene.diagnosis().next_steps;
+    let has = |words: &str| steps.iter().any(|step| step.text.contains(words));
+    assert_eq!((has("--post-renderer"), has("release rollback")), (!has_used_flag, has_used_flag));
+}
+
 #[test]
 fn the_words_of_a_message_choose_no_step() {
     let scene = Scene::progressing(ProgressingReason::Rolling).saying("the Job CrashLoopBackOff");

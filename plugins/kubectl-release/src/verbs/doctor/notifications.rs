@@ -24,6 +24,26 @@ const SIGNING_KEY_LENGTHS: RangeInclusive<usize> = 24..=64;
 /// What the Standard Webhooks specification puts before the base64 of a signing key.
 const SIGNING_KEY_PREFIX: &str = "whsec_";
 
+/// What the operator would refuse in a Secret, and what helps.
+#[derive(Debug, Clone, Copy)]
+struct Flaw {
+    problem: &'static str,
+    fix: &'static str,
+}
+
+const NO_SECRET: Flaw =
+    Flaw { problem: "does not exist", fix: "create the Secret, with the webhook's address as url" };
+const NO_URL: Flaw = Flaw {
+    problem: "has no valid url",
+    fix: "set url to the webhook's address, without a user or a password",
+};
+const HOST_NOT_ALLOWED: Flaw = Flaw {
+    problem: "has a url that is internal or without TLS, which Belay's value allowHosts does not list",
+    fix: "add the url's HOST:PORT to allowHosts in Belay's values, or http://HOST:PORT if it has no TLS",
+};
+const INVALID_KEY: Flaw =
+    Flaw { problem: "has no valid key", fix: "set key to 24 to 64 bytes in base64, or remove it" };
+
 /// The server that an address names.
 #[derive(Debug)]
 struct Endpoint {
@@ -43,9 +63,11 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
         // The chart mounts each Secret in a folder of its name.
         let name = folder.rsplit('/').next().unwrap_or(folder);
         let attempt = format!("get secrets \"{name}\"");
-        let (level, state) = match cluster.request(&attempt, secrets.get_opt(name)).await {
-            Ok(secret) => match find_flaw(secret.as_ref(), &allowed_hosts) {
-                Some(flaw) => (Level::Error, format!("{flaw}, so nothing is sent")),
+        let read = cluster.request(&attempt, secrets.get_opt(name)).await;
+        let flaw = read.as_ref().ok().and_then(|secret| find_flaw(secret.as_ref(), &allowed_hosts));
+        let (level, state) = match read {
+            Ok(_) => match flaw {
+                Some(flaw) => (Level::Error, format!("{}, so nothing is sent", flaw.problem)),
                 None => (Level::Ok, "is valid".to_owned()),
             },
             Err(error) if error.class == ErrorClass::Forbidden => {
@@ -56,26 +78,25 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
 
         let message = format!("the Secret {namespace}/{name} for notifications {state}");
         let finding = Finding::new(Check::Notifications, level, NO_OBJECT, message);
-        let fix = "it needs the webhook's address as url; a key is optional, and has 24 to 64 bytes \
-                   in base64";
-        findings.push(if level == Level::Error { finding.with_fix(fix) } else { finding });
+        findings.push(match flaw {
+            Some(flaw) => finding.with_fix(flaw.fix),
+            None => finding,
+        });
     }
     findings
 }
 
 /// Describes what the operator would refuse in a Secret. A name that looks public may still resolve
 /// to a private address, which only the operator can tell.
-fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static str> {
-    let Some(secret) = secret else { return Some("does not exist") };
+fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<Flaw> {
+    let Some(secret) = secret else { return Some(NO_SECRET) };
     let Some(endpoint) = text_of(secret, "url").as_deref().and_then(Endpoint::parse) else {
-        return Some("has no valid url");
+        return Some(NO_URL);
     };
 
     let needs_permission = !endpoint.has_tls || endpoint.looks_internal();
     if needs_permission && !allowed_hosts.iter().any(|entry| endpoint.is_allowed_by(entry)) {
-        return Some(
-            "has a url that is internal or without TLS, which Belay's value allowHosts does not list",
-        );
+        return Some(HOST_NOT_ALLOWED);
     }
 
     if !secret.data.as_ref()?.contains_key("key") {
@@ -85,7 +106,7 @@ fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<&'static
     // The Secret holds several keys while one is being replaced.
     match text_of(secret, "key") {
         Some(keys) if keys.split_whitespace().all(is_signing_key) => None,
-        _ => Some("has no valid key"),
+        _ => Some(INVALID_KEY),
     }
 }
 
@@ -177,7 +198,10 @@ mod tests {
         let secret = Secret { data: Some(data.collect()), ..Secret::default() };
 
         match find_flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]) {
-            Some(flaw) => assert!(!word.is_empty() && flaw.contains(word), "{flaw}"),
+            Some(Flaw { problem, fix }) => {
+                assert!(!word.is_empty() && problem.contains(word), "{problem}");
+                assert!(fix.contains(word), "{fix}");
+            }
             None => assert_eq!(word, ""),
         }
     }

@@ -2,7 +2,7 @@
 
 use belay_api::{
     NextStep,
-    target::{Gate, UpdateStep},
+    target::{Gate, Note, UpdateStep},
 };
 use belay_engine::advice::Suggestion;
 
@@ -28,6 +28,11 @@ const COMMAND_GAP: &str = "        ";
 impl TargetView<'_> {
     pub(super) fn diagnosis(&self, options: &DisplayOptions) -> Diagnosis {
         Diagnosis::new(self.snapshot, &self.prefix, options.now)
+    }
+
+    /// The text of the line with the cause, if the page has that line.
+    pub(super) fn shown_cause(&self, diagnosis: &Diagnosis) -> Option<String> {
+        diagnosis.cause.as_ref().filter(|cause| self.cause_label(cause).is_some()).map(Cause::text)
     }
 
     pub(super) fn advice_lines(
@@ -115,9 +120,7 @@ impl TargetView<'_> {
 
         // A group's table shows this for every member. During a migration, the line `Migration`
         // says what the version waits for.
-        let group = self.snapshot.group.as_ref();
-        let has_table = group.is_some_and(|group| group.members.value().is_some());
-        if !has_table && self.summary.migrating().is_none() {
+        if !self.has_group_table() && self.summary.migrating().is_none() {
             lines.extend(versions_at_gates(&self.status).map(|version| version.line));
         }
 
@@ -139,6 +142,9 @@ impl TargetView<'_> {
     pub(super) fn note_lines(&self, diagnosis: &Diagnosis) -> Vec<Line> {
         let mut notes = Vec::new();
         for remark in &diagnosis.remarks {
+            if remark.note == Some(Note::MemberFails) && self.has_group_table() {
+                continue;
+            }
             let paint = if remark.is_warning { Paint::Warn } else { Paint::Plain };
             notes.push(Line::styled(paint, remark.sentence()));
         }

@@ -11,7 +11,7 @@ use jiff::SignedDuration;
 
 use super::view::{TargetView, count_updated_replicas};
 use crate::{
-    facts::{age, state::State},
+    facts::{age, state::State, summary::TargetSummary},
     print::{Line, Paint},
     verbs::{
         display::{DisplayOptions, format_rfc3339},
@@ -21,6 +21,15 @@ use crate::{
 
 /// Kubernetes' default for `progressDeadlineSeconds`.
 const DEFAULT_DEADLINE_SECONDS: i64 = 600;
+
+/// The one word for a target's state. It is that of the conditions, as in the list, unless they say
+/// less than the state.
+pub(super) fn name_state(state: State, summary: &TargetSummary) -> &str {
+    let says_less = state == State::Outage
+        || summary.is_ready()
+        || (state.is_about_pods() && !summary.is_bad());
+    if says_less { state.label() } else { &summary.reason_text }
+}
 
 impl TargetView<'_> {
     pub(super) fn header_line(&self, options: &DisplayOptions) -> Line {
@@ -35,21 +44,19 @@ impl TargetView<'_> {
 
         let state = self.assess(options.now).state;
         let icon = state.icon();
-        let detail = match self.reverted() {
-            Some(reverted) if summary.is_ready() => reverted.line,
-            Some(reverted) => format!("{}  {}", self.describe_state(options), reverted.line),
-            // The time since when it has been Ready would pass for that of the state.
-            None if summary.is_ready() && state != State::Ready => String::new(),
-            None => self.describe_state(options),
+        let word = name_state(state, summary);
+        let detail = if word == summary.reason_text {
+            self.describe_state(options)
+        } else {
+            self.describe_beside_state(options)
         };
-        // The word comes from the conditions alone, so it may say less than the state.
-        let says_less = state == State::Outage
-            || (summary.is_ready() && state != State::Ready)
-            || (state.is_about_pods() && !summary.is_bad());
-        let detail = if says_less { format!("{}  {detail}", state.label()) } else { detail };
+        let detail = match self.reverted() {
+            Some(reverted) if summary.is_ready() || detail.is_empty() => reverted.line,
+            Some(reverted) => format!("{detail}  {}", reverted.line),
+            None => detail,
+        };
 
-        let mut state =
-            Line::styled(icon.paint(), format!("{} {}", summary.reason_text, icon.as_str()));
+        let mut state = Line::styled(icon.paint(), format!("{word} {}", icon.as_str()));
         if !detail.is_empty() {
             state = state.plain(format!("  {}", detail.trim_end()));
         }
@@ -80,6 +87,17 @@ impl TargetView<'_> {
             }
             _ => self.with_age("", options),
         }
+    }
+
+    /// What the conditions add to a state that says more than they do. It has no age, because that
+    /// of the conditions would pass for that of the state.
+    fn describe_beside_state(&self, options: &DisplayOptions) -> String {
+        let summary = &self.summary;
+        let stall = summary.stalled.as_ref().map(|stalled| stalled.reason_text.clone());
+        let hold = (summary.reason == Some(TargetReadyReason::Held)).then(|| "on hold".to_owned());
+        let progress = summary.progressing.as_ref().map(|_| self.describe_progress(options));
+        let parts: Vec<_> = [stall, hold, progress].into_iter().flatten().collect();
+        parts.join(", ")
     }
 
     /// Appends for how long the target has been in its state.

@@ -87,6 +87,9 @@ fn describe_next_upgrade(
 
     if view.reverted().is_some_and(|reverted| reverted.is_by_helm) {
         let line = warning(&format!("{helm_version} put the older image back"));
+        if used_belay(record) {
+            return Some(line);
+        }
         return Some(line.plain("  (unless that was meant, use --post-renderer belay)"));
     }
 

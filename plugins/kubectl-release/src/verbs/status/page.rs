@@ -37,14 +37,18 @@ impl TargetView<'_> {
         if options.is_wide {
             lines.extend(self.chart_line());
         }
-        lines.extend(self.group_lines(options));
 
         let diagnosis = self.diagnosis(options);
+        let cause = self.shown_cause(&diagnosis).unwrap_or_default();
+        lines.extend(self.group_lines(&cause, options));
         lines.extend(self.rollback_line(&diagnosis));
         lines.extend(self.advice_lines(&diagnosis, options));
         lines.extend(self.note_lines(&diagnosis));
 
-        let tree = tree::lines(self, options);
+        let pods = &diagnosis.pods;
+        let explained =
+            pods.troubled.as_ref().filter(|_| pods.fault_missing_from(&cause).is_none());
+        let tree = tree::lines(self, explained.map(|pod| &pod.line), options);
         if !tree.is_empty() {
             lines.push(Line::new());
             lines.extend(tree);

@@ -4,7 +4,7 @@ use belay_engine::slim::Pod;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::view::TargetView;
+use super::{header::name_state, view::TargetView};
 use crate::{
     facts::{
         obstacle::{TroubledPod, is_owned_by_replica_set},
@@ -24,10 +24,16 @@ struct TreeRow {
     status: String,
     created: Option<Timestamp>,
     info: String,
+    pod: Option<PodLine>,
 }
 
 /// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
-pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line> {
+/// `explained` is a pod whose problem the page has described already.
+pub(super) fn lines(
+    view: &TargetView<'_>,
+    explained: Option<&PodLine>,
+    options: &DisplayOptions,
+) -> Vec<Line> {
     let is_wanted = view.summary.progressing.is_some()
         || options.shows_all_revisions
         || !TroubledPod::find_all(view.snapshot).is_empty();
@@ -36,7 +42,15 @@ pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line
     }
 
     let mut table = Table::new(&["NAME", "KIND", "STATUS", "AGE", "INFO"]);
-    for row in rows(view, options) {
+    let mut explained: Vec<_> = explained.into_iter().cloned().collect();
+    for mut row in rows(view, options) {
+        if let Some(pod) = row.pod.filter(|_| !options.is_wide) {
+            if explained.iter().any(|earlier| pod.shares_problem_with(earlier)) {
+                row.info.clear();
+            } else if pod.has_problem() {
+                explained.push(pod);
+            }
+        }
         table.push_row([
             Line::new().dim(row.prefix).plain(row.name),
             row.kind.into(),
@@ -50,16 +64,17 @@ pub(super) fn lines(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<Line
 
 fn rows(view: &TargetView<'_>, options: &DisplayOptions) -> Vec<TreeRow> {
     let Some(live) = &view.live else { return Vec::new() };
-    let summary = &view.summary;
+    let state = view.assess(options.now).state;
     let created = view.snapshot.workload().and_then(ResourceExt::creation_timestamp);
     let mut rows = vec![TreeRow {
         prefix: String::new(),
         name: live.name.clone(),
         kind: live.workload_kind().as_str(),
-        icon: view.assess(options.now).state.icon(),
-        status: summary.reason_text.clone(),
+        icon: state.icon(),
+        status: name_state(state, &view.summary).to_owned(),
         created: created.map(|time| time.0),
         info: String::new(),
+        pod: None,
     }];
 
     let pods = view.snapshot.pods.items();
@@ -118,6 +133,7 @@ fn replica_set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> TreeRow {
         status,
         created: set.creation_timestamp().map(|time| time.0),
         info: if is_new { "new" } else { "old" }.to_owned(),
+        pod: None,
     }
 }
 
@@ -136,9 +152,19 @@ fn pod_rows<'p>(
     let count = pods.len();
 
     let mut rows = Vec::new();
-    for (index, PodLine { name, icon, status, created, info, .. }) in pods.into_iter().enumerate() {
+    for (index, pod) in pods.into_iter().enumerate() {
+        let PodLine { name, icon, status, created, info, .. } = pod.clone();
         let prefix = branch(indent, index + 1 == count);
-        rows.push(TreeRow { prefix, name, kind: "Pod", icon, status, created, info });
+        rows.push(TreeRow {
+            prefix,
+            name,
+            kind: "Pod",
+            icon,
+            status,
+            created,
+            info,
+            pod: Some(pod),
+        });
     }
     rows
 }

@@ -404,16 +404,40 @@ fn with_fail_fast_only_the_rollback_excuses_a_missing_secret(
     assert_eq!(block.until.is_some(), rollback.is_some());
 }
 
-#[test]
-fn the_refusal_of_a_stateful_sets_pod_comes_from_its_event() {
+#[rstest]
+#[case::no_limits("failed quota: compute: must specify limits.memory for: main", "and limits")]
+#[case::limit_range("maximum cpu usage per Container is 1", "and limits")]
+#[case::policy("violates PodSecurity \"restricted:latest\"", "policy or webhook")]
+fn the_refusal_of_a_stateful_sets_pod_comes_from_its_event(
+    #[case] refusal: &str,
+    #[case] step: &str,
+) {
     let mut world = updated();
     world.break_pod(Way::NeverReady);
-    let message = "pods \"web-0\" is forbidden: maximum cpu usage per Container is 1".to_owned();
+    let message = format!("pods \"web-0\" is forbidden: {refusal}");
     let refusal = ReplicaFailure { reason: "FailedCreate".to_owned(), message: message.clone() };
     let snapshot =
         Snapshot { pods: Fact::Known(Vec::new()), pod_refusal: Some(refusal), ..world.snapshot() };
 
-    assert_eq!(Report::from_snapshot(&snapshot, &world).cause, message);
+    let Report { cause, steps, .. } = Report::from_snapshot(&snapshot, &world);
+    assert_eq!(cause, message);
+    assert!(matches!(steps.as_slice(), [only] if only.contains(step)), "{steps:#?}");
+}
+
+#[rstest]
+fn a_mistake_in_the_settings_hides_no_step_for_the_pods(
+    #[values("rnage", "bake")] annotation: &str,
+    #[values(20, 5 * MINUTE)] seconds: usize,
+) {
+    let mut world = updated();
+    world.annotate(annotation, "soon");
+    world.break_pod(Way::Crash);
+    world.pass(seconds);
+
+    let report = Report::new(&world);
+    let log = report.position_of_step("kubectl logs web-new");
+    let correction = report.position_of_step("annotation");
+    assert!(log.is_some() && log < correction, "{:#?}", report.steps);
 }
 
 /// A crash loop may take the whole deadline while old pods serve.
