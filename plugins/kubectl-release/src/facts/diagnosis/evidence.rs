@@ -3,7 +3,7 @@
 use belay_api::{
     AnnotationPrefix,
     reasons::{ActiveReason, TargetReadyReason},
-    target::{Gate, Note, StalledReason, TargetStatus},
+    target::{Gate, Note, StalledReason, TargetStatus, UpdateStep},
 };
 use belay_engine::{
     advice::Placeholders,
@@ -42,6 +42,11 @@ pub(super) struct Evidence<'a> {
 impl Evidence<'_> {
     pub(super) fn stall(&self) -> Option<StalledReason> {
         self.state.stalled.as_ref()?.reason
+    }
+
+    /// Whether the target's settings or its source stall it, which says nothing about its pods.
+    pub(super) fn is_stalled_by_settings(&self) -> bool {
+        self.stall().is_some_and(|stall| stall.step() == UpdateStep::Policy)
     }
 
     /// Whether the workload should have pods, and none is available.
@@ -103,7 +108,7 @@ impl Evidence<'_> {
         self.state.reason == Some(TargetReadyReason::Failed)
             || matches!(self.stall(), Some(Broken | RollbackFailed | StuckPod))
             // A stall takes the place of the state `Failed`.
-            || (self.state.stalled.is_some() && has_note(&self.status.conditions, Note::Outage))
+            || (self.is_stalled_by_settings() && has_note(&self.status.conditions, Note::Outage))
     }
 
     /// Whether pods fail or do not come up, or none serves.

@@ -91,8 +91,8 @@ pub(super) fn find(
 
     if let Some(cause) = cause {
         let is_about_pods = matches!(cause.origin, CauseOrigin::Pod | CauseOrigin::Progress);
-        // The steps of a stall that has another cause would leave the pods out.
-        let is_beside_stall = cause.origin == CauseOrigin::Stall && !evidence.has_failed();
+        // The steps of such a stall would leave the pods out.
+        let is_beside_stall = evidence.is_stalled_by_settings();
         let shows_fault = is_about_pods || is_beside_stall || evidence.has_no_ready_pod();
         if shows_fault && evidence.pods.has_fault() && !is_incident(evidence) {
             proposed.extend(step_for_cause_in_pods(evidence));
