@@ -34,7 +34,8 @@ pub struct Review {
 
 impl Review {
     pub fn is_agreed(&self) -> bool {
-        self.plan.is_some() && self.plan == self.agreed_plan
+        let plans = self.plan.as_ref().zip(self.agreed_plan.as_ref());
+        plans.is_some_and(|(plan, agreed)| plan.is_covered_by(agreed))
     }
 }
 

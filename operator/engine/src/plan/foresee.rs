@@ -1,28 +1,20 @@
-//! Predicts what the operator will do with a user's Rollback, approval, `resume` or `deploy`.
+//! Predicts whether the operator will accept a user's Rollback or request of `deploy`.
 //!
-//! The plugin shows these predictions before it writes anything. They use the operator's own rules,
-//! so the two cannot disagree.
+//! The plugin refuses before it writes anything. These predictions use the operator's own rules, so
+//! the two cannot disagree. Which version starts next is the subject of `forecast`.
 
 use belay_api::{Release, annotations::Mode, reasons::Rejection};
 use jiff::Timestamp;
 
 use super::{
-    Rollout, availability, decide,
     deploy::{self, Choice},
     findings::{ClosedGate, Findings},
-    record,
     target_view::{NoTarget, Target},
     unchecked,
 };
 use crate::{
-    annotations::ParsedAnnotations,
-    history::{first_image, name},
-    image::ImageRef,
-    observed::Observed,
-    selection::Candidate,
-    settings::Settings,
+    annotations::ParsedAnnotations, history::name, observed::Observed, settings::Settings,
     stored::deploy::Refusal,
-    version::VersionId,
 };
 
 /// Where a Rollback would go now. The operator decides again when the Rollback starts.
@@ -92,31 +84,6 @@ pub fn foresee_block(
     Target::new(observed, settings, now).is_ok_and(|target| target.is_step_back(from, to))
 }
 
-/// The gate at which a version would still wait after its approval, and why. `None` if there is
-/// none, and also if no prediction is possible, as when a fact is unknown, Belay does not follow
-/// the workload, or the version has no Release.
-pub fn foresee_update(
-    observed: &Observed,
-    settings: &Settings,
-    now: Timestamp,
-    version: &str,
-) -> Option<ClosedGate> {
-    let target = Target::new(observed, settings, now).ok()?;
-    let release = target.release_of(version)?;
-    let image = first_image(release)?.parse::<ImageRef>().ok()?;
-    let candidate = Candidate {
-        tag: version.into(),
-        rank: target.rank(release),
-        image_tag: image.tag().unwrap_or_default().to_owned(),
-        gate: None,
-        message: String::new(),
-    };
-
-    // Only the state of the rollout is needed. What the stage would write or report is dropped.
-    let rollout = state_of_rollout(&target);
-    decide::gate_after_selection(&target, &rollout, &candidate)
-}
-
 /// The gate `NotChecked`, if any update would wait there. `None` also if no prediction is possible.
 pub fn foresee_first_update(
     observed: &Observed,
@@ -125,45 +92,6 @@ pub fn foresee_first_update(
 ) -> Option<ClosedGate> {
     let target = Target::new(observed, settings, now).ok()?;
     unchecked::gate(&target, &mut Findings::default())
-}
-
-/// The version that is next.
-#[derive(Debug)]
-pub struct UpdateForecast {
-    pub version: VersionId,
-    /// `None` if the update would start at once.
-    pub gate: Option<ClosedGate>,
-}
-
-/// Predicts which of the source's versions would start, or else why the best one would wait. `None`
-/// if none is an update, and also if no prediction is possible.
-pub fn foresee_next_update(
-    observed: &Observed,
-    settings: &Settings,
-    now: Timestamp,
-) -> Option<UpdateForecast> {
-    let target = Target::new(observed, settings, now).ok()?;
-    let mut findings = Findings::default();
-    decide::preview(&target, &mut findings);
-    let selection = findings.conclude().selection;
-
-    if let Some(chosen) = selection.chosen() {
-        let gate = decide::gate_after_selection(&target, &state_of_rollout(&target), chosen);
-        return Some(UpdateForecast { version: chosen.tag.clone(), gate });
-    }
-    let mut candidates = selection.candidates.iter();
-    let best =
-        candidates.find(|candidate| selection.updates.iter().any(|tag| candidate.tag == **tag))?;
-    let gate = ClosedGate::new(best.gate?, best.message.as_str());
-    Some(UpdateForecast { version: best.tag.clone(), gate: Some(gate) })
-}
-
-/// What a request of `deploy` would lead to.
-#[derive(Debug)]
-pub struct DeployForecast {
-    pub choice: Choice,
-    /// Why the update would not start at once.
-    pub wait: Option<&'static str>,
 }
 
 /// Predicts the answer to a request for the tag `typed`, apart from what the registry will say.
@@ -175,26 +103,10 @@ pub fn foresee_deploy(
     settings: &Settings,
     now: Timestamp,
     typed: &str,
-) -> Result<DeployForecast, Refusal> {
+) -> Result<Choice, Refusal> {
     let target =
         Target::new(observed, settings, now).map_err(|why| Refusal::other(why.to_string()))?;
-    let rollout = state_of_rollout(&target);
-    let is_new = target.active.is_none() && !target.workload.rollout.is_settled();
-    let first_rollout = is_new.then_some("the workload's rollout must first finish or fail");
-    Ok(DeployForecast {
-        choice: Choice::new(&target, typed)?,
-        wait: unchecked::cause(&target)
-            .or_else(|| decide::why_in_flight(&target, &rollout))
-            .or(first_rollout),
-    })
-}
-
-/// What the stage `record` would find.
-fn state_of_rollout(target: &Target<'_>) -> Rollout {
-    let mut findings = Findings::default();
-    let assessment = availability::assess(target, &mut findings);
-    let (rollout, _) = record::record(target, &assessment, &mut findings);
-    rollout
+    Choice::new(&target, typed)
 }
 
 /// Whether Helm may deploy a version, as far as the operator's records tell.

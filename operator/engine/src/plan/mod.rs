@@ -16,6 +16,7 @@ mod decide;
 mod deploy;
 mod failure_log;
 mod findings;
+pub mod forecast;
 mod foresee;
 mod group;
 mod hold_log;
@@ -52,9 +53,8 @@ pub use self::{
     deploy::Choice,
     findings::ClosedGate,
     foresee::{
-        DeployForecast, HelmForecast, RollbackForecast, UpdateForecast, foresee_block,
-        foresee_deploy, foresee_first_update, foresee_helm_deploy, foresee_next_update,
-        foresee_rollback, foresee_update, why_request_is_closed,
+        HelmForecast, RollbackForecast, foresee_block, foresee_deploy, foresee_first_update,
+        foresee_helm_deploy, foresee_rollback, why_request_is_closed,
     },
     output::{Lookup, Plan, PlannedEvent, SharedLimitDemand, Slot, StatusMessages},
     pause::end_unfollowed_claim,

@@ -50,11 +50,6 @@ fn find_wait<'t>(target: &'t Target<'_>) -> Option<Wait<'t>> {
     })
 }
 
-/// Why an update would wait, without the advice.
-pub(super) fn cause(target: &Target<'_>) -> Option<&'static str> {
-    find_wait(target).map(|wait| wait.why.cause())
-}
-
 fn describe_wait(target: &Target<'_>) -> Option<Message> {
     let Wait { member, why } = find_wait(target)?;
     let cause = match member {

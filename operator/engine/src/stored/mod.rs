@@ -24,6 +24,7 @@ pub const ANNOTATIONS: &[(AnnotationKey, Form, &[Carrier])] = &[
     (AnnotationKey::Chosen, Json, &[Release]),
     (AnnotationKey::Comparison, Json, &[Release]),
     (AnnotationKey::Copies, Value, &[Workload]),
+    (AnnotationKey::Decisions, Json, &[Release]),
     (AnnotationKey::Deploy, Json, &[Workload]),
     (AnnotationKey::Digests, Json, &[Release]),
     (AnnotationKey::FailureLog, Json, &[ReleaseTarget]),
@@ -52,6 +53,7 @@ pub mod approved;
 pub mod blocked;
 pub mod checks;
 pub mod comparison;
+pub mod decisions;
 pub mod deploy;
 pub mod digests;
 pub mod failure_log;

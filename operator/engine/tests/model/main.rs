@@ -2,10 +2,10 @@
 //! steps, the kubelet, KEDA, GitHub, a registry, users and tools, a clock, and crashes.
 //!
 //! There is one random test, so that all features meet. `rules` and `promises` are checked at every
-//! step. At the end the random actions stop and the model must come to rest. Then the causes of
-//! stalls are removed, and one more release must reach every workload. Last, people deploy tags
-//! such as tickets and previews, and the next patch release must still arrive. Its versions have
-//! three numbers, and `searches::numbering` draws the other kinds.
+//! step, and `forecast` after some. At the end the random actions stop and the model must come to
+//! rest. Then the causes of stalls are removed, and one more release must reach every workload.
+//! Last, people deploy tags such as tickets and previews, and the next patch release must still
+//! arrive. Its versions have three numbers, and `searches::numbering` draws the other kinds.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
 //! the number of sequences (4 by default, 300 in CI, and 20,000 in `cargo xtask model`), and
@@ -26,6 +26,7 @@ mod digests;
 #[path = "../common/events.rs"]
 mod events;
 mod first_update;
+mod forecast;
 mod group;
 mod helm_job;
 mod invalid_settings;
@@ -111,6 +112,10 @@ const REQUIRED_COVERAGE: &[&str] = &[
     "deploy",
     "deploy in the mode manual",
     "deploy of an odd tag",
+    "forecast of an update of a group",
+    "forecast of an update of a target",
+    "forecast of rest of a group",
+    "forecast of rest of a target",
     "gate Blocked",
     "gate InFlight",
     "gate NotChecked",

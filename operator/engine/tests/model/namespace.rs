@@ -4,7 +4,8 @@ use std::{mem::replace, sync::Arc};
 
 use belay_engine::{
     group::{Fingerprint, Group, Peer},
-    plan::{Lookup, Plan, Step},
+    history::tag,
+    plan::{ApplyReason, Lookup, Plan, Step},
     stored::rejected::Rejected,
 };
 
@@ -30,6 +31,8 @@ pub(crate) struct Namespace {
     pub(crate) is_crashing: bool,
     /// The targets in the order in which they applied images.
     pub(crate) applied: Vec<String>,
+    /// The updates that were applied: the member's index, and the version's tag.
+    pub(crate) updates: Vec<(usize, String)>,
     pub(crate) ledger: Ledger,
     pub(crate) group: Arc<Group>,
     /// Only the tests that read the chat have one.
@@ -195,6 +198,10 @@ impl Namespace {
             && member.deployment.generation != generation
         {
             self.applied.push(member.name().to_owned());
+            if intent.reason == ApplyReason::Update {
+                let version = tag(member.release(&intent.release).unwrap());
+                self.updates.push((index, version.to_owned()));
+            }
             self.note_apply(index, intent, kind);
         }
 

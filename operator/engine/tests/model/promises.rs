@@ -37,7 +37,7 @@ pub(crate) fn is_open(now: i64) -> bool {
 }
 
 /// What happened in the namespace.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Ledger {
     /// The versions whose update the group has begun, each with the uids of the workloads that have
     /// moved to it.

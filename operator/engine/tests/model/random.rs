@@ -155,6 +155,8 @@ pub(crate) struct Sequence {
     typos: Rng,
     /// Draws the odd tags at the end.
     ending: Rng,
+    /// Draws the verbs whose forecasts are checked.
+    forecasts: Rng,
     approval: &'static str,
     is_verbose: bool,
     /// Whether people, tools and faults also disturb single workloads, which often stops the whole
@@ -220,6 +222,7 @@ impl Sequence {
             checks: Rng::new(seed.rotate_left(8)),
             typos: Rng::new(seed.rotate_left(24)),
             ending: Rng::new(seed.rotate_left(48)),
+            forecasts: Rng::new(seed.rotate_left(40)),
             approval,
             is_verbose,
             is_rough,
@@ -383,6 +386,9 @@ impl Sequence {
             47 if self.rng.roll(4) == 0 => self.fight(index)?,
             48 => self.refuse_writes(index),
             _ => self.shop.members[index].disturb(),
+        }
+        if self.forecasts.roll(8) == 0 {
+            self.shop.check_forecast(&mut self.forecasts)?;
         }
         self.maybe_check();
         self.maybe_mistype(40)?;
@@ -558,8 +564,8 @@ impl Sequence {
                 self.shop.annotate("hold", None);
                 self.shop.resume(index, version.as_deref());
             }
-            Feature::Approve => self.shop.approve(index, pick, flag),
-            Feature::Reject => self.shop.reject(index, pick),
+            Feature::Approve => _ = self.shop.approve(index, pick, flag),
+            Feature::Reject => _ = self.shop.reject(index, pick),
             Feature::Rollback => {
                 // By chance alone, a failing write too seldom meets a Rollback.
                 if flag {

@@ -151,39 +151,51 @@ impl World {
         })
         .collect()
     }
-}
 
-impl Namespace {
-    /// Approves one of the versions that wait, for all members or for none.
-    pub(crate) fn approve(&mut self, index: usize, pick: usize, now: bool) {
-        let waiting = self.members[index].candidates(|gate| {
+    pub(crate) fn approvable(&self) -> Vec<String> {
+        self.candidates(|gate| {
             matches!(
                 gate,
                 None | Some(Gate::Approval | Gate::Window | Gate::Hold | Gate::WaitingForGroup)
             )
-        });
-        let Some(version) = waiting.get(pick % waiting.len().max(1)) else { return };
+        })
+    }
+
+    pub(crate) fn rejectable(&self) -> Vec<String> {
+        self.candidates(|gate| gate != Some(Gate::Lower))
+    }
+}
+
+impl Namespace {
+    /// Approves one of the versions that wait, for all members or for none. Returns which.
+    pub(crate) fn approve(&mut self, index: usize, pick: usize, now: bool) -> bool {
+        let waiting = self.members[index].approvable();
+        let Some(version) = waiting.get(pick % waiting.len().max(1)) else { return false };
 
         let mut behind = self.group_of(index);
         let names: Vec<_> =
             behind.iter().map(|member| self.members[*member].name().to_owned()).collect();
         behind.retain(|member| !self.members[*member].runs(version));
-        if behind.iter().all(|member| self.members[*member].release_of(version).is_some()) {
-            for member in behind {
-                self.members[member].approve(version, now, &names);
-            }
+        if behind.iter().any(|member| self.members[*member].release_of(version).is_none()) {
+            return false;
         }
+
+        for member in behind {
+            self.members[member].approve(version, now, &names);
+        }
+        true
     }
 
-    pub(crate) fn reject(&mut self, index: usize, pick: usize) {
-        let all = self.members[index].candidates(|gate| gate != Some(Gate::Lower));
-        let Some(version) = all.get(pick % all.len().max(1)) else { return };
+    /// Returns whether every member has recorded the rejection.
+    pub(crate) fn reject(&mut self, index: usize, pick: usize) -> bool {
+        let all = self.members[index].rejectable();
+        let Some(version) = all.get(pick % all.len().max(1)) else { return false };
         let group = self.group_of(index);
         if group.iter().any(|member| self.members[*member].runs(version)) {
-            return;
+            return false;
         }
 
-        for index in group {
+        for &index in &group {
             let member = &mut self.members[index];
             let line = format!("{} by bob\n", member.tag_of(version));
             let is_active =
@@ -194,6 +206,7 @@ impl Namespace {
                 member.past.rejected.insert(version.clone());
             }
         }
+        group.iter().all(|member| self.members[*member].past.rejected.contains(version))
     }
 
     /// `resume`, with `--allow` if a version is given.
@@ -203,7 +216,11 @@ impl Namespace {
         let tag = self.members[index].tag_of(version);
         self.members[index].log(|| format!("allow {tag}"));
         self.members[index].annotate("allow", Some(&tag));
+        self.undo_rejection(index, version);
+    }
 
+    pub(crate) fn undo_rejection(&mut self, index: usize, version: &str) {
+        let tag = self.members[index].tag_of(version);
         for index in self.group_of(index) {
             let member = &mut self.members[index];
             let rest = |_: &Release, old: &str| old.replace(&format!("{tag} by bob\n"), "");

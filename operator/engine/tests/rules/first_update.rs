@@ -4,7 +4,10 @@ use belay_api::{annotations::AnnotationKey, rollback::InitiatorType, target::Gat
 use belay_engine::{
     annotations::HELM_RELEASE_NAME,
     notification::EventKind,
-    plan::{Step, foresee_deploy, foresee_update},
+    plan::{
+        Step,
+        forecast::{Change, Next, StoredMember, StoredTarget, forecast},
+    },
     stored::deploy::DeployRequest,
 };
 use rstest::rstest;
@@ -120,6 +123,20 @@ fn the_first_pin_waits() {
     assert_eq!(case.moves(10).first(), Some(&pinned('a')));
 }
 
+fn stored(case: &Case) -> StoredTarget {
+    let observed = &case.observed;
+    let own = StoredMember {
+        name: "web".to_owned(),
+        workload: observed.workload.value().cloned().flatten().unwrap(),
+        target: observed.target.value().cloned().flatten(),
+        releases: observed.releases.value().cloned().unwrap(),
+        rollbacks: Vec::new(),
+    };
+    let prefix = case.settings.prefix.clone();
+    let namespace = observed.namespace.clone();
+    StoredTarget { namespace, prefix, is_frozen: false, own, others: Vec::new() }
+}
+
 #[test]
 fn a_request_is_answered_and_waits_like_an_approved_version() {
     let mut case = installed();
@@ -127,10 +144,11 @@ fn a_request_is_answered_and_waits_like_an_approved_version() {
     case.publish("v1.1.0");
     case.work(10);
     let now = at(case.now);
-    let closed = foresee_update(&case.observed, &case.settings, now, "v1.1.0");
-    assert_eq!(closed.unwrap().gate, Gate::NotChecked);
-    let forecast = foresee_deploy(&case.observed, &case.settings, now, "v1.1.0").unwrap();
-    assert!(forecast.wait.unwrap().contains("`belay`"));
+    let approval = Change::Approve { version: "v1.1.0", skips_window: false };
+    for change in [approval, Change::Deploy { tag: "v1.1.0", is_forced: false }] {
+        let next = forecast(&stored(&case), change, now).next;
+        assert!(matches!(&next, Next::Waiting(all) if all[0].gate == Gate::NotChecked), "{next:?}");
+    }
 
     let request = DeployRequest {
         id: "one".to_owned(),

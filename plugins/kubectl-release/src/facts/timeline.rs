@@ -9,7 +9,13 @@ use belay_api::{
 };
 use belay_engine::{
     history::{self, activations, revision},
-    stored::{approved::Approved, chosen::Chosen, held_by::HoldRecord, hold_log::LoggedHold},
+    stored::{
+        approved::Approved,
+        chosen::Chosen,
+        decisions::{Action, Decision},
+        held_by::HoldRecord,
+        hold_log::LoggedHold,
+    },
 };
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -44,6 +50,9 @@ pub struct TimelineRow {
 
 const HELD: &str = "held";
 const FROZEN: &str = "frozen";
+const REJECTED: &str = "rejected";
+const ALLOWED: &str = "allowed";
+const RESUMED: &str = "resumed";
 pub const DEPLOYED: &str = "deployed";
 const FAILED: &str = "failed";
 pub const ROLLED_BACK: &str = "rolled-back";
@@ -91,6 +100,25 @@ impl TimelineRow {
             Self { version, ..Self::from_hold(namespace, Some(target), record, hold.start) }
         };
         Some(Self { until, by: hold.by, note: hold.reason, ..row })
+    }
+
+    /// The row for what a person has decided while this Release was active.
+    fn from_decision(release: &Release, decision: Decision) -> Self {
+        Self {
+            time: decision.time,
+            namespace: release.namespace().unwrap_or_default(),
+            target: Some(release.spec.config.target_name.clone()),
+            event: match decision.action {
+                Action::Rejected => REJECTED,
+                Action::Allowed => ALLOWED,
+                Action::Resumed => RESUMED,
+            },
+            version: decision.version,
+            by: Some(decision.by),
+            note: decision.rejected_by.map(|by| format!("{by} had rejected it")),
+            object: format!("release.belay.dev/{}", release.name_any()),
+            ..Self::default()
+        }
     }
 
     pub fn is_hold(&self) -> bool {
@@ -168,6 +196,7 @@ impl HoldRows {
 pub struct Timeline<'a> {
     /// The Rollbacks of each target, by its namespace and name.
     targets: BTreeMap<(String, String), TargetRollbacks<'a>>,
+    decisions: Vec<TimelineRow>,
     rows: Vec<TimelineRow>,
     holds: HoldRows,
 }
@@ -195,7 +224,7 @@ impl<'a> Timeline<'a> {
         for hold in current_holds {
             holds.add(hold);
         }
-        Self { targets, rows: Vec::new(), holds }
+        Self { targets, decisions: Vec::new(), rows: Vec::new(), holds }
     }
 
     pub fn add_release(&mut self, release: &Release, prefix: &AnnotationPrefix) {
@@ -213,6 +242,10 @@ impl<'a> Timeline<'a> {
             target.versions.insert(name.to_owned(), history::tag(release).to_owned());
         }
 
+        let decisions = Decision::all_from_release(release, prefix).into_iter();
+        self.decisions
+            .extend(decisions.map(|decision| TimelineRow::from_decision(release, decision)));
+
         for activation in activations(release) {
             self.rows.extend(activation_rows(release, activation, &target.rollbacks, prefix));
         }
@@ -221,7 +254,9 @@ impl<'a> Timeline<'a> {
 
     /// Returns the rows, newest first.
     pub fn into_rows(self) -> Vec<TimelineRow> {
-        let mut rows = self.rows;
+        // Within one second, a decision comes before the update that it lets start.
+        let mut rows = self.decisions;
+        rows.extend(self.rows);
         for TargetRollbacks { rollbacks, versions } in self.targets.values() {
             rows.extend(rollbacks.iter().filter_map(|rollback| rollback_row(rollback, versions)));
         }

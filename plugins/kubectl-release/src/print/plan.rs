@@ -21,17 +21,34 @@ pub struct Row {
     pub text: String,
     /// Whether it only adds a detail to the row before.
     is_detail: bool,
+    /// Whether the verb goes on even if this has changed since the person saw it.
+    #[serde(default)]
+    is_advisory: bool,
 }
 
 pub fn row(label: &str, text: impl Into<String>) -> Row {
-    Row { label: label.to_owned(), text: text.into(), is_detail: false }
+    Row { label: label.to_owned(), text: text.into(), is_detail: false, is_advisory: false }
 }
 
 pub fn detail_row(label: &str, text: impl Into<String>) -> Row {
     Row { is_detail: true, ..row(label, text) }
 }
 
+/// A row whose change must not stop an urgent verb.
+pub fn advisory_row(label: &str, text: impl Into<String>) -> Row {
+    Row { is_advisory: true, ..row(label, text) }
+}
+
 impl Plan {
+    /// Whether a person who has agreed to `other` has agreed to this plan too.
+    pub fn is_covered_by(&self, other: &Self) -> bool {
+        self.heading == other.heading && self.binding_rows().eq(other.binding_rows())
+    }
+
+    fn binding_rows(&self) -> impl Iterator<Item = &Row> {
+        self.rows.iter().filter(|row| !row.is_advisory)
+    }
+
     pub fn lines(&self) -> Vec<Line> {
         let mut lines = vec![Line::styled(Paint::Bold, &self.heading), Line::new()];
         lines.extend(self.rows.iter().map(Row::line));

@@ -1,20 +1,26 @@
 //! `hold`: stops updates of a target, or of a namespace.
 
 use belay_api::{NextStep, annotations::AnnotationKey};
-use belay_engine::history::is_same_tag;
+use belay_engine::{
+    history::is_same_tag,
+    plan::forecast::{Change, Forecast},
+};
 use clap::Args;
 
 use super::{
     change::{handle_target_result, list_selected_targets, print_result},
     freeze::{self, FreezeAction},
-    plan::preview_plan,
+    plan::{NEXT, preview_plan, report_forecast, shows_preview},
     target::Target,
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, parse_reason},
-    facts::{explanation::can_roll_back, plan::Destination},
-    print::plan::{Plan, row},
+    facts::{
+        explanation::can_roll_back,
+        plan::{Destination, describe_next},
+    },
+    print::plan::{Plan, advisory_row, row},
     read::SnapshotParts,
 };
 
@@ -76,13 +82,15 @@ async fn hold_target(
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
 
-    // Releases and members are needed only with a tag: to resolve it, and to tell whether a
-    // rollback can go there.
-    let has_tag = args.tag.is_some();
+    // Releases and members are needed only for a plan, and with a tag: to resolve it, and to tell
+    // whether a rollback can go there.
+    let has_plan = shows_preview(&args.change, session);
+    let needs_history = has_plan || args.tag.is_some();
     let parts = SnapshotParts {
         group: true,
-        releases: has_tag,
-        member_snapshots: has_tag,
+        releases: needs_history,
+        rollbacks: has_plan,
+        member_snapshots: needs_history,
         ..SnapshotParts::default()
     };
     let target = Target::read(name, parts, session).await?;
@@ -111,13 +119,18 @@ async fn hold_target(
 
     let current = target.snapshot.status().and_then(|status| status.current.clone());
     let running = current.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
-    if !preview_plan(&build_plan(&target, &running), &args.change, session)? {
+    let forecast = has_plan.then(|| target.forecast(Change::Hold, session));
+    let plan = build_plan(&target, &running, forecast.as_ref());
+    if !preview_plan(&plan, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
     let object =
         target.set_hold(&value, args.reason.as_deref(), args.change.dry_run, session).await?;
     print_result(&object, "held", &args.change, session)?;
+    if let Some(forecast) = &forecast {
+        report_forecast(forecast, &plan, &args.change, session)?;
+    }
     print_notes(name, &target, &value, &running, session)?;
     Ok(Exit::Done)
 }
@@ -154,7 +167,7 @@ fn print_notes(
     Ok(session.out.print_note(format!("hint: {hint}"))?)
 }
 
-fn build_plan(target: &Target, running: &str) -> Plan {
+fn build_plan(target: &Target, running: &str, forecast: Option<&Forecast>) -> Plan {
     let mut rows =
         vec![row("runs", running), row("stops", "every update, until somebody resumes the target")];
     rows.extend(target.describe_hold().map(|hold| row("replaces", hold)));
@@ -162,5 +175,6 @@ fn build_plan(target: &Target, running: &str) -> Plan {
         rows.push(row("also", format!("stops updates of {others}")));
     }
     rows.push(row("goes on", "a rollout in progress finishes, and rollbacks still work"));
+    rows.extend(forecast.map(|forecast| advisory_row(NEXT, describe_next(forecast))));
     target.plan("Hold", rows)
 }

@@ -5,6 +5,7 @@ pub mod adopt;
 pub mod approve;
 pub mod completion;
 pub mod dashboard;
+mod decisions;
 pub mod deploy;
 pub mod doctor;
 pub mod history;

@@ -1,10 +1,17 @@
 //! Shows what a verb is about to write, and asks the user to confirm it.
 
+use belay_engine::plan::forecast::{Change, Forecast, Next};
+
+use super::target::Target;
 use crate::{
     Error, Session,
     cli::change::{ChangeArgs, DryRun},
+    facts::plan::{describe_next, forecast, is_uneventful},
     print::{Line, plan::Plan},
 };
+
+/// The label of the row that says which version starts next.
+pub(super) const NEXT: &str = "next";
 
 /// Whether the user must confirm a plan.
 #[derive(Clone, Copy)]
@@ -21,6 +28,87 @@ impl Prompt {
     pub(super) fn unless(is_confirmed: bool, refusal: &'static str) -> Self {
         if is_confirmed { Self::Skip } else { Self::Ask { refusal } }
     }
+
+    /// Whether the verb waits for an answer on the terminal, while the cluster may change.
+    pub(super) fn waits(self, change: &ChangeArgs, session: &Session<'_>) -> bool {
+        matches!(self, Self::Ask { .. })
+            && change.dry_run == DryRun::None
+            && session.review.is_none()
+    }
+}
+
+/// What a verb does once it has shown its plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answer {
+    GoOn,
+    Stop,
+    /// The person took time to agree, so the verb must work out its plan again.
+    ReadAgain,
+}
+
+/// The plan that the person has agreed to on the terminal.
+#[derive(Default)]
+pub(super) struct Agreement(Option<Plan>);
+
+impl Agreement {
+    /// Whether the verb has not shown a plan yet.
+    pub(super) fn is_new(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Like [`confirm_plan`], but lets the verb go on only with a plan that is still true.
+    pub(super) fn confirm(
+        &mut self,
+        plan: Plan,
+        prompt: Prompt,
+        change: &ChangeArgs,
+        session: &mut Session<'_>,
+    ) -> Result<Answer, Error> {
+        match &self.0 {
+            Some(agreed) if *agreed == plan => return Ok(Answer::GoOn),
+            Some(_) => session.out.print_note("note: the plan has changed")?,
+            None => {}
+        }
+
+        if !confirm_plan(&plan, prompt, change, session)? {
+            return Ok(Answer::Stop);
+        }
+        self.0 = Some(plan);
+        Ok(if prompt.waits(change, session) { Answer::ReadAgain } else { Answer::GoOn })
+    }
+}
+
+impl Target {
+    /// Predicts which version starts after a change.
+    pub(super) fn forecast(&self, change: Change<'_>, session: &Session<'_>) -> Forecast {
+        forecast(&self.snapshot, &self.prefix, change, session.out.now())
+    }
+}
+
+/// For a verb that no forecast stops: names the forecast in the result, if it is unknown or is not
+/// the one that the person has seen. `plan` is the plan of this run.
+pub(super) fn report_forecast(
+    forecast: &Forecast,
+    plan: &Plan,
+    change: &ChangeArgs,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let agreed = session.review.as_ref().and_then(|review| review.agreed_plan.as_ref());
+    let next = describe_next(forecast);
+    let has_changed = match agreed.unwrap_or(plan).rows.iter().find(|row| row.label == NEXT) {
+        Some(seen) => seen.text != next,
+        None => !is_uneventful(forecast),
+    };
+
+    let is_unknown = matches!(forecast.next, Next::Unknown(_));
+    if (has_changed || is_unknown) && change.dry_run == DryRun::None {
+        print_next(forecast, session)?;
+    }
+    Ok(())
+}
+
+pub(super) fn print_next(forecast: &Forecast, session: &mut Session<'_>) -> Result<(), Error> {
+    Ok(session.out.print_note(format!("{NEXT}: {}", describe_next(forecast)))?)
 }
 
 /// Shows the plan, and returns whether the verb may go on.
@@ -70,8 +158,12 @@ pub(super) fn preview_plan(
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<bool, Error> {
-    if change.dry_run == DryRun::None && session.review.is_none() {
+    if !shows_preview(change, session) {
         return Ok(true);
     }
     confirm_plan(plan, Prompt::Skip, change, session)
+}
+
+pub(super) fn shows_preview(change: &ChangeArgs, session: &Session<'_>) -> bool {
+    change.dry_run != DryRun::None || session.review.is_some()
 }

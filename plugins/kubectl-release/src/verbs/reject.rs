@@ -6,19 +6,26 @@
 use belay_api::{NextStep, Release, annotations::AnnotationKey};
 use belay_engine::{
     history::{is_same_tag, tag},
-    stored::rejected::Rejected,
+    plan::forecast::{Change, Forecast},
+    stored::{decisions::Action, rejected::Rejected},
     version::VersionId,
 };
 use clap::Args;
 use jiff::Timestamp;
 
-use super::{change::print_result, identity, plan::preview_plan, target::Target};
+use super::{
+    change::print_result,
+    decisions::decide,
+    identity,
+    plan::{NEXT, preview_plan, print_next},
+    target::Target,
+};
 use crate::{
     Error, Exit, Session,
-    cli::change::ChangeArgs,
+    cli::change::{ChangeArgs, DryRun},
     facts::{
         explanation::{NO_DESTINATION, can_roll_back},
-        plan::{Destination, running_release, running_version},
+        plan::{Destination, describe_next, is_uneventful, running_release, running_version},
         snapshot::Snapshot,
     },
     print::plan::{Plan, row},
@@ -39,22 +46,18 @@ pub struct RejectArgs {
 }
 
 pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = SnapshotParts {
-        releases: true,
-        member_snapshots: true,
-        lease: true,
-        ..SnapshotParts::default()
-    };
+    let parts = SnapshotParts { surroundings: true, ..SnapshotParts::for_plan() };
     let target = Target::read(&args.name, parts, session).await?;
     let version = &target.resolve_candidate(&args.tag)?.tag;
     require_lasting_rejection(&target, version)?;
     let releases = releases_to_annotate(&target, version, session.out.now())?;
-    if !preview_plan(&build_plan(&target, version), &args.change, session)? {
+    let forecast = target.forecast(Change::Reject { version }, session);
+    if !preview_plan(&build_plan(&target, version, &forecast), &args.change, session)? {
         return Ok(Exit::Done);
     }
 
     let rejecter = identity::look_up_user(&target.cluster, session).await;
-    for release in releases {
+    for (_, release) in &releases {
         target
             .annotate_release(release, AnnotationKey::Rejected, args.change.dry_run, |stored| {
                 let rejections = Rejected::all_from_release(stored, &target.prefix);
@@ -65,7 +68,15 @@ pub(crate) async fn run(args: &RejectArgs, session: &mut Session<'_>) -> Result<
             .map_err(|error| error.with_hint(target.version_command(NextStep::Reject, version)))?;
     }
 
+    let decisions = [decide(Action::Rejected, Some(version), &rejecter, session)];
+    for (member, _) in releases {
+        target.record_decisions(member, &decisions, args.change.dry_run, session).await?;
+    }
+
     print_result(&target.workload, &format!("will not take {version}"), &args.change, session)?;
+    if !is_uneventful(&forecast) && args.change.dry_run == DryRun::None {
+        print_next(&forecast, session)?;
+    }
     if let Some(others) = target.describe_other_members() {
         session.out.print_note(format!("note: this also holds for {others}"))?;
     }
@@ -98,7 +109,7 @@ fn releases_to_annotate<'t>(
     target: &'t Target,
     version: &str,
     now: Timestamp,
-) -> Result<Vec<&'t Release>, Error> {
+) -> Result<Vec<(&'t Snapshot, &'t Release)>, Error> {
     let members = target.snapshot.require_members()?;
     let mut releases = Vec::new();
     for member in members {
@@ -124,13 +135,13 @@ fn releases_to_annotate<'t>(
         };
         // A member that already has the rejection keeps it, with the name of whoever made it.
         if target.rejected_by(member, version).is_none() {
-            releases.push(release);
+            releases.push((member, release));
         }
     }
     Ok(releases)
 }
 
-fn build_plan(target: &Target, version: &str) -> Plan {
+fn build_plan(target: &Target, version: &str, forecast: &Forecast) -> Plan {
     let mut rows = vec![
         row("blocks", format!("{version}, until somebody allows it again")),
         row("runs", running_version(&target.snapshot)),
@@ -138,5 +149,6 @@ fn build_plan(target: &Target, version: &str) -> Plan {
     if let Some(others) = target.describe_other_members() {
         rows.push(row("also", format!("blocks it for {others}")));
     }
+    rows.push(row(NEXT, describe_next(forecast)));
     target.plan("Reject", rows)
 }

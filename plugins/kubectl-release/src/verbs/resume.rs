@@ -3,14 +3,19 @@
 use std::pin::pin;
 
 use belay_api::{
-    AnnotationPrefix, NextStep, Release,
-    annotations::AnnotationKey,
-    target::{CandidateStatus, Gate, StalledReason, TargetStatus},
+    AnnotationPrefix, NextStep, Release, annotations::AnnotationKey, target::StalledReason,
 };
-use belay_engine::{annotations::annotation, history::is_same_tag, stored::blocked::Block};
+use belay_engine::{
+    annotations::annotation,
+    history::is_same_tag,
+    plan::forecast::{Change, Forecast, needs_own_allow},
+    stored::{
+        blocked::Block,
+        decisions::{Action, Decision},
+    },
+};
 use clap::Args;
 use futures::TryStreamExt as _;
-use jiff::Timestamp;
 use kube::{
     Api, ResourceExt,
     api::{DynamicObject, ObjectMeta},
@@ -20,16 +25,18 @@ use kube::{
 use super::{
     adopt::{Adoption, find_adoption},
     change::{OPERATOR_TIMEOUT, handle_target_result, list_selected_targets, print_result},
+    decisions::decide,
     freeze::{self, FreezeAction},
-    plan::{Prompt, confirm_plan},
-    target::{Target, candidates},
+    identity,
+    plan::{Agreement, Answer, NEXT, Prompt},
+    target::Target,
 };
 use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
     error::ErrorClass,
-    facts::{plan::Resumption, summary::TargetSummary},
-    print::plan::{Plan, row},
+    facts::{plan::describe_next, summary::TargetSummary},
+    print::plan::{Plan, Row, row},
     read::{SnapshotParts, api::api_resource},
 };
 
@@ -63,19 +70,25 @@ pub struct ResumeArgs {
     pub change: ChangeArgs,
 }
 
+/// What a `resume` changes.
+#[derive(Clone, Copy)]
+struct Resumption<'a> {
+    ends_hold: bool,
+    allow: Option<&'a str>,
+}
+
 pub(crate) async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.all {
         return freeze::run(FreezeAction::Resume, args.all_namespaces, &args.change, session).await;
     }
 
-    // The future for one target is boxed because it is large.
     if let Some(name) = &args.name {
-        return Box::pin(resume_target(name, args, session)).await;
+        return resume_target(name, args, session).await;
     }
 
     let mut exit = Exit::Done;
     for name in list_selected_targets(args.selector.as_deref(), session).await? {
-        let result = Box::pin(resume_target(&name, args, session)).await;
+        let result = resume_target(&name, args, session).await;
         handle_target_result(result, &mut exit, session)?;
     }
     Ok(exit)
@@ -86,16 +99,27 @@ async fn resume_target(
     args: &ResumeArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let parts = SnapshotParts {
-        releases: true,
-        rollbacks: true,
-        member_snapshots: true,
-        surroundings: true,
-        lease: true,
-        ..SnapshotParts::default()
-    };
+    let mut agreement = Agreement::default();
+    loop {
+        // The future of an attempt is boxed because it is large.
+        if let Some(exit) = Box::pin(attempt(name, args, &mut agreement, session)).await? {
+            return Ok(exit);
+        }
+    }
+}
+
+/// Returns `None` if the target must be read again.
+async fn attempt(
+    name: &str,
+    args: &ResumeArgs,
+    agreement: &mut Agreement,
+    session: &mut Session<'_>,
+) -> Result<Option<Exit>, Error> {
+    let parts = SnapshotParts { surroundings: true, ..SnapshotParts::for_plan() };
     let target = Target::read(name, parts, session).await?;
-    target.warn_of_outage(session)?;
+    if agreement.is_new() {
+        target.warn_of_outage(session)?;
+    }
 
     let allow = args.allow.as_deref().map(|text| target.resolve_version(text)).transpose()?;
     let allow = allow.as_deref();
@@ -107,20 +131,27 @@ async fn resume_target(
     // `resume` removes the annotation even if its value is `false`, which stops no updates.
     let has_hold_annotation = target.annotation(AnnotationKey::Hold).is_some();
     if !has_hold_annotation && allow.is_none() && adoption.is_none() {
-        return report_unchanged(name, &target, &summary, &args.change, session);
+        return report_unchanged(name, &target, &summary, &args.change, session).map(Some);
     }
 
     let blocking = read_blocking_members(&target, allow, session).await?;
     let resumption = Resumption { ends_hold: !args.keep_hold, allow };
-    let plan = build_plan(&target, adoption.as_ref(), resumption, &blocking, session.out.now());
+    let adopt = adoption.as_ref().map(Adoption::to_annotation);
+    let change = Change::Resume { ends_hold: resumption.ends_hold, allow, adopt: adopt.as_deref() };
+    let forecast = target.forecast(change, session);
+    let plan = build_plan(&target, adoption.as_ref(), resumption, &blocking, &forecast);
     // Only taking the image over from a person needs a confirmation.
     let prompt = Prompt::unless(adoption.is_none() || args.yes, REFUSAL);
-    if !confirm_plan(&plan, prompt, &args.change, session)? {
-        return Ok(Exit::Done);
+    match agreement.confirm(plan, prompt, &args.change, session)? {
+        Answer::GoOn => {}
+        Answer::Stop => return Ok(Some(Exit::Done)),
+        Answer::ReadAgain => return Ok(None),
     }
 
     let dry_run = args.change.dry_run;
-    let adopt = adoption.as_ref().map(Adoption::to_annotation);
+    // The operator may start the version at once, and the timeline must show its cause first.
+    let user = identity::look_up_user(&target.cluster, session).await;
+    let resumed = decide(Action::Resumed, None, &user, session);
     let mut changes = Vec::new();
     if resumption.ends_hold {
         changes.extend([(AnnotationKey::Hold, None), (AnnotationKey::HeldBy, None)]);
@@ -140,6 +171,8 @@ async fn resume_target(
         changes.push((AnnotationKey::Adopt, Some(adopt.as_str())));
     }
     let object = target.annotate(&changes, dry_run).await?;
+    let has_resumed = adopt.is_some() || (resumption.ends_hold && has_hold_annotation);
+    record(&target, resumed, has_resumed, allow, dry_run, session).await?;
 
     let outcome = match allow {
         Some(tag) if args.keep_hold => format!("may take {tag}"),
@@ -152,7 +185,34 @@ async fn resume_target(
         target.command_to_follow()
     };
     session.out.print_note(format!("hint: {hint}"))?;
-    Ok(Exit::Done)
+    Ok(Some(Exit::Done))
+}
+
+/// Names the user in the timeline of each member for which something has changed. `resumed` has
+/// the user and the time.
+async fn record(
+    target: &Target,
+    resumed: Decision,
+    has_resumed: bool,
+    allow: Option<&str>,
+    dry_run: DryRun,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let allowed = allow.map(|tag| Decision {
+        action: Action::Allowed,
+        version: Some(tag.to_owned()),
+        rejected_by: rejected_in_group_by(target, tag).map(str::to_owned),
+        ..resumed.clone()
+    });
+
+    for member in target.snapshot.known_members() {
+        let mut decisions = Vec::from_iter(allowed.clone());
+        if has_resumed && member.name == target.snapshot.name {
+            decisions.push(resumed.clone());
+        }
+        target.record_decisions(member, &decisions, dry_run, session).await?;
+    }
+    Ok(())
 }
 
 /// The other members of the group that refuse the version themselves. A block is stored on the
@@ -166,26 +226,13 @@ async fn read_blocking_members(
 
     let mut blocking = Vec::new();
     for member in target.snapshot.require_members()? {
-        let refuses = member.status().is_some_and(|status| refuses_version(status, tag));
+        let refuses = member.status().is_some_and(|status| needs_own_allow(status, tag));
         if refuses && member.name != target.snapshot.name {
             let cluster = target.cluster.clone();
             blocking.push(Target::from_snapshot(cluster, member.clone(), session).await?);
         }
     }
     Ok(blocking)
-}
-
-/// Whether a target stops a version at a gate that `allow` opens.
-fn refuses_version(status: &TargetStatus, tag: &str) -> bool {
-    let mut candidates =
-        status.candidates.iter().filter(|candidate| is_same_tag(tag, &candidate.tag));
-    status.blocked.iter().any(|block| is_same_tag(tag, &block.from))
-        || candidates.any(|candidate| {
-            matches!(
-                candidate.known_gate(),
-                Some(Gate::Blocked | Gate::FailedElsewhere | Gate::Pattern)
-            )
-        })
 }
 
 /// Says that there is nothing to resume. That is an error if a freeze still stops the target.
@@ -224,7 +271,7 @@ fn build_plan(
     adoption: Option<&Adoption>,
     resumption: Resumption<'_>,
     blocking: &[Target],
-    now: Timestamp,
+    forecast: &Forecast,
 ) -> Plan {
     let Resumption { ends_hold, allow } = resumption;
     let action = if ends_hold { "Resume" } else { "Allow a version of" };
@@ -248,9 +295,36 @@ fn build_plan(
                 blocking.iter().map(|member| member.snapshot.name.as_str()).collect();
             rows.push(row("group", format!("that also holds for {}", names.join(", "))));
         }
+        rows.extend(replaced_allows(std::iter::once(target).chain(blocking), tag));
     }
-    rows.push(row("next", describe_next_update(target, resumption, now)));
+    rows.push(row(NEXT, describe_next(forecast)));
     target.plan(action, rows)
+}
+
+/// A workload has room for one `allow`, so a new one ends an earlier one that is still unused.
+fn replaced_allows<'t>(members: impl Iterator<Item = &'t Target>, tag: &str) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for member in members {
+        let Some(earlier) = member.annotation(AnnotationKey::Allow) else { continue };
+        let mut releases = member.snapshot.releases.values();
+        let is_used =
+            releases.any(|release| has_used_allow(&release.metadata, &member.prefix, earlier));
+        if is_used || is_same_tag(earlier, tag) {
+            continue;
+        }
+
+        let mut blocks = member.snapshot.status().into_iter().flat_map(|status| &status.blocked);
+        let effect = if blocks.any(|block| is_same_tag(earlier, &block.from)) {
+            format!("so {earlier} is blocked again")
+        } else {
+            "which then no longer counts".to_owned()
+        };
+        let replaced = row("replaces", format!("the earlier --allow {earlier}, {effect}"));
+        if !rows.contains(&replaced) {
+            rows.push(replaced);
+        }
+    }
+    rows
 }
 
 /// Returns who has rejected `tag`. It asks the whole group, because a member that joined later has
@@ -266,39 +340,6 @@ fn end_freeze_hint(target: &Target) -> String {
         "to end the freeze for all its targets: {}",
         target.snapshot.command(NextStep::EndFreeze)
     )
-}
-
-/// Describes the update that follows the resume.
-fn describe_next_update(target: &Target, resumption: Resumption<'_>, now: Timestamp) -> String {
-    if let Some(why) = target.why_read_only() {
-        return why.to_owned();
-    }
-    if target.snapshot.is_frozen {
-        return format!("nothing, while the namespace {} is frozen", target.snapshot.namespace);
-    }
-
-    if target.live.is_in_manual_mode(&target.prefix) {
-        return "nothing, until a CI job or `deploy` names a version".to_owned();
-    }
-
-    // `--allow` lifts this gate only for some causes, such as an image that is far older than the
-    // running one.
-    let skipped = candidates(&target.snapshot).find(|candidate| {
-        candidate.known_gate() == Some(Gate::Pattern)
-            && resumption.allow.is_some_and(|allow| is_same_tag(allow, &candidate.tag))
-    });
-    if let Some(CandidateStatus { tag, .. }) = skipped {
-        return format!("{tag}, unless its tag has another form than those that Belay follows");
-    }
-    if let Some(next) = resumption.describe_next_update(&target.snapshot, &target.prefix, now) {
-        return next;
-    }
-
-    let status = target.snapshot.status();
-    match status.and_then(|status| status.current.as_ref()?.tag.as_deref()) {
-        Some(running) => format!("nothing newer than {running} is known"),
-        None => "no newer release is known".to_owned(),
-    }
 }
 
 /// Resets an `allow` that was already used. The operator must see the annotation removed before the

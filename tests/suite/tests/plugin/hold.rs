@@ -1,7 +1,7 @@
 //! `hold`, `resume` and `adopt` with the real operator.
 
 use anyhow::{Result, ensure};
-use belay_suite::operator::{Bed, Wiring};
+use belay_suite::operator::{Bed, Wiring, support::gated};
 use kubectl_release::Exit;
 
 use crate::{run::Cli, shown::has};
@@ -122,6 +122,8 @@ async fn after_a_person_changed_the_image_resume_takes_it_over() -> Result<()> {
     ensure!(refused.exit == Exit::Usage, "{refused:?}");
     has(&refused.stdout, &["takes over", "from kubectl-edit"])?;
     bed.release("v1.2.0").await?;
+    // If the version arrived after the plan, the command would ask again.
+    gated(&bed, "web", "v1.2.0", None).await?;
     cli(&bed, &["resume", "web"]).typing("yes\n").run().await.ok()?;
     bed.wait_for_image("web", &bed.image("1.2.0")).await?;
     operator.stop().await

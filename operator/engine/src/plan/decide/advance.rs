@@ -151,18 +151,6 @@ fn missing_variant(target: &Target<'_>, selection: &Selection) -> Option<Missing
     Some(MissingVariant { message: message.into(), since })
 }
 
-/// The gate at which a version would wait if selection chose it now.
-pub(crate) fn gate_after_selection(
-    target: &Target<'_>,
-    rollout: &Rollout,
-    candidate: &Candidate,
-) -> Option<ClosedGate> {
-    let unreported = &mut Findings::default();
-    let obstacle = why_in_flight(target, rollout)
-        .or_else(|| foreign_rollout::check(target, rollout, unreported));
-    first_gate(target, candidate, obstacle, unreported)
-}
-
 /// The first gate at which a selected candidate waits. `in_flight` says what is under way.
 fn first_gate(
     target: &Target<'_>,
@@ -193,7 +181,7 @@ fn failed_elsewhere_gate(target: &Target<'_>, candidate: &Candidate) -> Option<C
 
 /// Why no update may start yet: a Rollback or Belay's own rollout is under way, or the workload is
 /// paused.
-pub(crate) fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
+fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
     let is_rolling =
         matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
     // In the mode `manual`, a request does not wait for the rollout of another tool.

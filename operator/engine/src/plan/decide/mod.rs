@@ -22,7 +22,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{Release, Rollback};
 
 pub(super) use self::{
-    advance::{Cleared, Updates, check_concurrency, gate_after_selection, why_in_flight},
+    advance::{Cleared, Updates, check_concurrency},
     select::preview,
 };
 use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};

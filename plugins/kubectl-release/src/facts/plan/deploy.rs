@@ -1,19 +1,15 @@
 //! Previews a request of `deploy`, and reads the requests that the workloads carry.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, target::Gate};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{
     annotations::annotation,
-    observed::{Fact, Observed, SourceAnswer},
-    plan::{
-        DeployForecast, HelmForecast, foresee_deploy, foresee_helm_deploy, why_request_is_closed,
-    },
-    selection::Versions,
+    observed::Observed,
+    plan::{Choice, HelmForecast, foresee_deploy, foresee_helm_deploy, why_request_is_closed},
     settings::Settings,
     stored::deploy::{DeployRequest, Refusal},
 };
 use jiff::Timestamp;
 
-use super::engine_input;
 use crate::facts::{live::LiveWorkload, snapshot::Snapshot};
 
 /// The targets that a request is for: one, or all members of a group.
@@ -36,7 +32,7 @@ impl<'a> Members<'a> {
     }
 
     /// Predicts what the operator will make of the tag `typed` for one member.
-    pub fn preview(self, member: &Snapshot, typed: &str) -> Result<DeployForecast, Refusal> {
+    pub fn preview(self, member: &Snapshot, typed: &str) -> Result<Choice, Refusal> {
         let (observed, settings) = self.engine_input(member)?;
         foresee_deploy(&observed, &settings, self.now, typed)
     }
@@ -64,25 +60,7 @@ impl<'a> Members<'a> {
     }
 
     pub(super) fn engine_input(self, member: &Snapshot) -> Result<(Observed, Settings), Refusal> {
-        let unreadable =
-            || Refusal::other(format!("the workload of {} cannot be read", member.name));
-        let live = self.live(member).ok_or_else(unreadable)?;
-        let mut observed = engine_input::to_observed(member, self.all, self.prefix, self.now)
-            .map_err(|_| unreadable())?;
-
-        observed.rollbacks = Fact::known(member.rollbacks.values().cloned().collect(), self.now);
-        // The plugin does not read the source, and knows only the versions that the status lists.
-        let candidates =
-            member.status().map(|status| status.candidates.as_slice()).unwrap_or_default();
-        let versions = Versions::from_candidates(candidates, self.now);
-        observed.source = Fact::known(SourceAnswer::from_tags(versions), self.now);
-        if let Fact::Known { value: neighbours, .. } = &mut observed.neighbours {
-            let failed = candidates
-                .iter()
-                .filter(|candidate| candidate.known_gate() == Some(Gate::FailedElsewhere));
-            neighbours.failed_elsewhere = failed.map(|candidate| candidate.tag.clone()).collect();
-            neighbours.is_frozen = self.is_frozen;
-        }
-        Ok((observed, engine_input::assumed_settings(member, &live, self.prefix)))
+        let stored = self.stored(member).map_err(|why| Refusal::other(why.to_string()))?;
+        Ok((stored.observe(self.now), stored.settings()))
     }
 }

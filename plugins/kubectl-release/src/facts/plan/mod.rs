@@ -2,26 +2,22 @@
 //!
 //! The preview must not promise something other than what the operator will do. So `engine_input`
 //! converts a snapshot into the engine's input, `route` lets the engine choose the Release, and
-//! `describe` puts the consequences into words. The effects of an approval and of `deploy` are
-//! predicted in the same way.
+//! `describe` puts the consequences into words. A request of `deploy` is previewed in the same
+//! way, and `forecast` says for every verb which version starts next.
 
 mod deploy;
 mod deploy_progress;
 mod deploy_turn;
 mod describe;
 mod engine_input;
+mod forecast;
 mod preview;
 mod request;
-mod resume;
 mod route;
 mod running;
 
 use belay_api::AnnotationPrefix;
-use belay_engine::{
-    observed::Fact as EngineFact,
-    plan::{ClosedGate, foresee_block, foresee_first_update, foresee_rollback, foresee_update},
-    settings::Settings,
-};
+use belay_engine::plan::{foresee_block, foresee_first_update, foresee_rollback};
 use jiff::Timestamp;
 
 pub(super) use self::route::choose_route;
@@ -30,9 +26,9 @@ pub use self::{
     deploy::Members,
     deploy_progress::{Awaited, DeployProgress},
     deploy_turn::{Turn, Wish},
+    forecast::{describe_next, describe_start, forecast, is_uneventful},
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
-    resume::Resumption,
     running::{followed_containers, members_on_same_version, running_release, running_version},
 };
 use self::{
@@ -86,8 +82,9 @@ fn plan_member(
     request: &RollbackRequest<'_>,
     now: Timestamp,
 ) -> Result<RollbackPreview, RollbackPreviewError> {
-    let settings = engine_input::assumed_settings(snapshot, live, prefix);
-    let observed = engine_input::to_observed(snapshot, members, prefix, now)?;
+    let members = Members { all: members, is_frozen: snapshot.is_frozen, prefix, now };
+    let stored = members.stored(snapshot).map_err(RollbackPreviewError::unknown)?;
+    let (observed, settings) = (stored.observe(now), stored.settings());
     let Route { preview, from, to } = choose_route(snapshot, request.to, |release| {
         foresee_rollback(&observed, &settings, now, release, request.force)
             .map_err(RollbackPreviewError::unknown)
@@ -101,23 +98,6 @@ fn plan_member(
         block: will_block.then(|| describe_block(live, prefix, from)),
         ..preview
     })
-}
-
-/// Returns the gate at which a member's version would still wait after its approval, and why.
-pub fn gate_after_approval(
-    member: &Snapshot,
-    members: &[Snapshot],
-    prefix: &AnnotationPrefix,
-    version: &str,
-    now: Timestamp,
-) -> Option<ClosedGate> {
-    let instance = member.status()?.instance.clone()?;
-    let live = member.live(prefix)?;
-    let settings = Settings { instance, ..engine_input::assumed_settings(member, &live, prefix) };
-
-    let mut observed = engine_input::to_observed(member, members, prefix, now).ok()?;
-    observed.rollbacks = EngineFact::known(member.rollbacks.values().cloned().collect(), now);
-    foresee_update(&observed, &settings, now, version)
 }
 
 /// Says why the first update of a Helm release must wait, and what to change. The snapshot needs

@@ -10,7 +10,7 @@ mod request;
 mod turn;
 
 use belay_api::NextStep;
-use belay_engine::plan::{Choice, DeployForecast};
+use belay_engine::plan::{Choice, forecast::Change};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use self::{args::DeployArgs, follow::Accepted};
 use super::{
     change::print_result,
     hold::HOLD_WITHOUT_TAG,
-    plan::{Prompt, confirm_plan},
+    plan::{Agreement, Answer, Prompt},
     target::Target,
     unchanged,
 };
@@ -30,7 +30,6 @@ use crate::{
         skipped_hook::Update,
         snapshot::Snapshot,
     },
-    print::plan::Plan,
 };
 
 const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";
@@ -39,7 +38,7 @@ const REFUSAL: &str = "refusing to deploy without confirmation; pass --yes";
 struct Attempts {
     /// When `--wait` ends.
     deadline: Option<Instant>,
-    agreed_plan: Option<Plan>,
+    agreement: Agreement,
     /// Whether it has waited in vain for the answer to another request.
     has_given_up_on_answer: bool,
 }
@@ -51,7 +50,7 @@ pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
 
     let mut attempts = Attempts {
         deadline: args.wait.map(|wait| Instant::now() + wait),
-        agreed_plan: None,
+        agreement: Agreement::default(),
         has_given_up_on_answer: false,
     };
 
@@ -63,7 +62,7 @@ pub(crate) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
     }
 }
 
-/// Returns `None` if another command has come first, so that the target must be read again.
+/// Returns `None` if the target must be read again, as when another command has come first.
 async fn attempt(
     target: &Target,
     attempts: &mut Attempts,
@@ -78,19 +77,19 @@ async fn attempt(
 
     let members = members_of(&target.snapshot, target, session.out.now());
     let refused = |refusal| refusal::to_error(&refusal, target, args, members.now);
-    let forecasts = members.all.iter().map(|member| members.preview(member, &args.tag));
-    let forecasts: Vec<DeployForecast> = forecasts.collect::<Result<_, _>>().map_err(refused)?;
-    let Some(DeployForecast { choice, .. }) = forecasts.first() else {
+    let choices = members.all.iter().map(|member| members.preview(member, &args.tag));
+    let choices: Vec<Choice> = choices.collect::<Result<_, _>>().map_err(refused)?;
+    let Some(choice) = choices.first() else {
         return Err(Error::other(format!("the workload of {} cannot be read", args.name)));
     };
     let changes_nothing = |choice: &Choice| choice.images.is_empty() && !choice.ends_miscount;
-    if forecasts.iter().all(|forecast| changes_nothing(&forecast.choice)) {
+    if choices.iter().all(changes_nothing) {
         return report_unchanged(target, choice, attempts.deadline, args, session).await.map(Some);
     }
 
-    let updates = members.all.iter().zip(&forecasts).map(|(member, forecast)| Update {
+    let updates = members.all.iter().zip(&choices).map(|(member, choice)| Update {
         member,
-        images: forecast.choice.images.iter().map(String::as_str).collect(),
+        images: choice.images.iter().map(String::as_str).collect(),
     });
     let attempt = format!("deploy {} to {}", args.tag, args.name);
     target.refuse_skipped_hook(&attempt, &choice.candidate.tag, &updates.collect::<Vec<_>>())?;
@@ -118,19 +117,21 @@ async fn attempt(
         _ => {}
     }
 
-    for forecast in &forecasts {
-        forecast.choice.check_force(args.force).map_err(refused)?;
+    for choice in &choices {
+        choice.check_force(args.force).map_err(refused)?;
     }
-    let mut plan = plan::build_plan(target, members, &forecasts, args);
+    let forecast =
+        target.forecast(Change::Deploy { tag: &args.tag, is_forced: args.force }, session);
+    let mut plan = plan::build_plan(target, members, &choices, &forecast, args);
     // On the command line, the registry's answer follows at once, and CI names only new versions.
     if session.review.is_some() {
         plan.rows.extend(plan::warning_of_unseen_version(target, choice));
     }
-    if attempts.agreed_plan.as_ref() != Some(&plan) {
-        if !confirm_plan(&plan, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
-            return Ok(Some(Exit::Done));
-        }
-        attempts.agreed_plan = Some(plan);
+    let prompt = Prompt::unless(args.yes, REFUSAL);
+    match attempts.agreement.confirm(plan, prompt, &args.change, session)? {
+        Answer::GoOn => {}
+        Answer::Stop => return Ok(Some(Exit::Done)),
+        Answer::ReadAgain => return Ok(None),
     }
 
     let request = request::prepare(target, args, session).await?;

@@ -5,50 +5,55 @@ use std::collections::BTreeSet;
 use belay_api::annotations::AnnotationKey;
 use belay_engine::{
     history::tag,
-    plan::{Choice, DeployForecast},
+    plan::{
+        Choice,
+        forecast::{Forecast, Next},
+    },
 };
 
 use super::args::DeployArgs;
 use crate::{
-    facts::plan::{Members, running_version},
+    facts::plan::{Members, describe_start, running_version},
     print::plan::{Plan, Row, detail_row, row},
     verbs::target::{Target, candidates},
 };
 
-/// `forecasts` has one entry for each member, and the target's own comes first.
+/// `choices` has one entry for each member, and the target's own comes first.
 pub(super) fn build_plan(
     target: &Target,
     members: Members<'_>,
-    forecasts: &[DeployForecast],
+    choices: &[Choice],
+    forecast: &Forecast,
     args: &DeployArgs,
 ) -> Plan {
     let mut rows = Vec::new();
-    let Some(DeployForecast { choice, .. }) = forecasts.first() else {
+    let Some(choice) = choices.first() else {
         return target.plan("Deploy", rows);
     };
     let version = &choice.candidate.tag;
 
-    for (member, forecast) in members.all.iter().zip(forecasts) {
-        if !forecast.choice.images.is_empty() {
+    for (member, Choice { images, .. }) in members.all.iter().zip(choices) {
+        if !images.is_empty() {
             rows.push(row(
                 "updates",
                 format!("{} from {} to {version}", member.name, running_version(member)),
             ));
-            rows.extend(forecast.choice.images.iter().map(|image| detail_row("image", image)));
+            rows.extend(images.iter().map(|image| detail_row("image", image)));
         }
     }
 
-    let choices = || forecasts.iter().map(|forecast| &forecast.choice);
     rows.extend(choice.counted.as_ref().map(|counted| row("counts as", counted)));
-    rows.extend(distinct_rows("overrides", choices().flat_map(|choice| &choice.passes_over)));
-    rows.extend(distinct_rows("although", choices().flat_map(|choice| &choice.needs_force)));
+    rows.extend(distinct_rows("overrides", choices.iter().flat_map(|choice| &choice.passes_over)));
+    rows.extend(distinct_rows("although", choices.iter().flat_map(|choice| &choice.needs_force)));
     rows.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
     rows.extend(target.describe_hold().filter(|_| args.hold).map(|hold| row("replaces", hold)));
     rows.extend(target.rows_about_jobs(version, members.now));
 
-    let starts = match forecasts.iter().find_map(|forecast| forecast.wait) {
-        Some(why) => format!("later, because {why}; the request expires after an hour"),
-        None => "now".to_owned(),
+    // A request for the running tag only corrects its record.
+    let starts = if choices.iter().all(|choice| choice.images.is_empty()) {
+        "now".to_owned()
+    } else {
+        describe_requested_start(forecast, version)
     };
     let rolls_back =
         target.annotation(AnnotationKey::OnFailure).is_none_or(|action| action == "rollback");
@@ -67,6 +72,16 @@ pub(super) fn build_plan(
     ]);
     rows.extend(choice.above_range.as_ref().map(|warning| row("warning", warning)));
     target.plan("Deploy", rows)
+}
+
+fn describe_requested_start(forecast: &Forecast, version: &str) -> String {
+    let start = describe_start(forecast, version);
+    let waits = match forecast.next {
+        Next::Update(_) => !forecast.delays.is_empty(),
+        Next::Unknown(_) => false,
+        _ => true,
+    };
+    if waits { format!("{start}; the request expires after an hour") } else { start }
 }
 
 /// Says so if nothing shows that the version exists. Only the operator asks the registry.

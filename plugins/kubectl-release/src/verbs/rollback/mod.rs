@@ -6,6 +6,7 @@ mod follow;
 mod plan;
 
 use belay_api::{NamedValue as _, NextStep, rollback::Driver, shell::quote};
+use belay_engine::plan::forecast::Change;
 use serde_json::Value;
 
 use self::{args::RollbackArgs, create::StartedRollback, plan::build_plan};
@@ -14,7 +15,7 @@ use super::{
         admit_lost_answer, dry_run_suffix, handle_target_result, is_answer_lost, print_outcome,
         print_result, warn_of_outages,
     },
-    plan::{Prompt, confirm_plan},
+    plan::{Prompt, confirm_plan, report_forecast},
     target::{Target, TargetRef},
     unchanged,
 };
@@ -26,7 +27,7 @@ use crate::{
         pipeline,
         plan::{
             Destination, RollbackMethod, RollbackPreview, RollbackPreviewError, RollbackRequest,
-            members_on_same_version, plan_rollback,
+            forecast, members_on_same_version, plan_rollback,
         },
     },
     print::{object, plan::row},
@@ -177,7 +178,9 @@ async fn carry_out(
     let prompt = Prompt::unless(args.yes, REFUSAL);
     // On the dashboard, the person chooses a hold only after agreeing to the plan.
     let will_hold = args.hold && session.review.is_none();
-    if !confirm_plan(&build_plan(target, plan, will_hold), prompt, &args.change, session)? {
+    let change = |holds| Change::Rollback { to: &plan.to, is_forced: args.force, holds };
+    let shown = build_plan(target, plan, will_hold, &target.forecast(change(will_hold), session));
+    if !confirm_plan(&shown, prompt, &args.change, session)? {
         return Ok(Exit::Done);
     }
 
@@ -208,6 +211,18 @@ async fn carry_out(
             ))
         })?;
     }
+
+    // No forecast may delay a rollback, so it is checked only now.
+    let current = if prompt.waits(&args.change, session) {
+        let Target { cluster, snapshot, prefix, .. } = target;
+        let parts = SnapshotParts::for_plan();
+        let fresh =
+            Box::pin(cluster.read_snapshot(&snapshot.namespace, &snapshot.name, parts)).await;
+        forecast(&fresh, prefix, Change::None, session.out.now())
+    } else {
+        target.forecast(change(args.hold), session)
+    };
+    report_forecast(&current, &shown, &args.change, session)?;
     wait_or_print_hint(target.to_ref(), &started, NextStep::Watch, args, session).await
 }
 

@@ -1,19 +1,28 @@
 //! Puts the plan of a rollback into sentences, for the terminal and the dashboard alike.
 
 use belay_api::annotations::AnnotationKey;
-use belay_engine::{advice::UNDO_CHANGE, notes::template_change};
+use belay_engine::{
+    advice::UNDO_CHANGE,
+    notes::template_change,
+    plan::forecast::{Forecast, Next},
+};
 
 use crate::{
     facts::{
-        helm::{Forecast, HelmRelease, chart::used_belay},
-        plan::{RollbackPreview, followed_containers},
+        helm::{self, HelmRelease, chart::used_belay},
+        plan::{RollbackPreview, describe_next, followed_containers, is_uneventful},
     },
-    print::plan::{Plan, row},
-    verbs::target::Target,
+    print::plan::{Plan, Row, advisory_row, row},
+    verbs::{plan::NEXT, target::Target},
 };
 
 /// Without `will_hold`, the sentences also stay true if the person chooses a hold after all.
-pub(super) fn build_plan(target: &Target, plan: &RollbackPreview, will_hold: bool) -> Plan {
+pub(super) fn build_plan(
+    target: &Target,
+    plan: &RollbackPreview,
+    will_hold: bool,
+    forecast: &Forecast,
+) -> Plan {
     let RollbackPreview { from_tag, destination, .. } = plan;
     let mut rows = vec![
         row("version", format!("Belay replaces {from_tag} with {destination}.")),
@@ -44,18 +53,38 @@ pub(super) fn build_plan(target: &Target, plan: &RollbackPreview, will_hold: boo
     if will_hold && let Some(hold) = target.describe_hold() {
         rows.push(row("hold", format!("This replaces {hold}")));
     }
-    rows.push(row("afterwards", describe_afterwards(target, will_hold)));
+    if !is_uneventful(forecast) {
+        rows.push(advisory_row(NEXT, describe_next(forecast)));
+    }
+    rows.extend(afterwards(target, plan, will_hold, &forecast.next));
     target.plan("Roll back", rows)
 }
 
-fn describe_afterwards(target: &Target, will_hold: bool) -> &'static str {
+fn afterwards(
+    target: &Target,
+    plan: &RollbackPreview,
+    will_hold: bool,
+    next: &Next,
+) -> Option<Row> {
+    const LABEL: &str = "afterwards";
     if will_hold || target.live.is_held(&target.prefix) {
-        "Updates stay on hold until somebody resumes them."
-    } else if target.live.is_in_manual_mode(&target.prefix) {
-        "Belay deploys the next version that somebody names, unless you hold updates."
-    } else {
-        "Belay deploys the next new version, unless you hold updates."
+        return Some(row(LABEL, "Updates stay on hold until somebody resumes them."));
     }
+
+    let text = match next {
+        Next::NewVersion => {
+            "Belay deploys the next new version, unless you hold updates.".to_owned()
+        }
+        Next::NamedVersion => {
+            "Belay deploys the next version that somebody names, unless you hold updates."
+                .to_owned()
+        }
+        Next::Update(_) | Next::Waiting(_) | Next::Unknown(_) => {
+            format!("To stay on {}, hold updates.", plan.to_tag)
+        }
+        Next::Stalled { .. } | Next::Observed(_) => return None,
+    };
+    Some(advisory_row(LABEL, text))
 }
 
 /// Whether only the post-renderer keeps the version after the rollback, and the last upgrade ran
@@ -69,7 +98,7 @@ fn needs_post_renderer(target: &Target, plan: &RollbackPreview) -> bool {
 
     let containers = followed_containers(snapshot, live, prefix);
     let mut forecasts = containers.iter().zip(&plan.changes).filter_map(|(container, change)| {
-        Forecast::after_apply(&helm_release, live, container, &change.to, prefix)
+        helm::Forecast::after_apply(&helm_release, live, container, &change.to, prefix)
     });
     forecasts.any(|forecast| forecast.is_kept_with_belay() && !forecast.is_kept_by_plain_helm())
 }

@@ -4,8 +4,6 @@
 //! showed, so that nobody can push another image under an approved tag. In a group, the Release of
 //! every member gets one.
 
-mod start;
-
 use belay_api::{
     NextStep, Release,
     annotations::AnnotationKey,
@@ -15,24 +13,30 @@ use belay_engine::{
     advice::Suggestion,
     history::{images, is_same_tag, label, revision, tag},
     image::split_digest,
+    plan::forecast::{Change, Forecast, Next},
     stored::approved::{Approved, pinned_images},
 };
 use clap::Args;
 use jiff::Timestamp;
 
-use self::start::describe_start;
 use super::{
     approval::gated_candidate,
     change::print_result,
     identity,
-    plan::{Prompt, confirm_plan},
+    plan::{Agreement, Answer, Prompt},
     target::{Target, candidates, is_no_update},
 };
 use crate::{
     Error, Exit, Session,
     cli::change::ChangeArgs,
-    facts::{digest::ImageDigest, plan::running_version, skipped_hook::Update, snapshot::Snapshot},
-    print::plan::{Plan, detail_row, row},
+    facts::{
+        digest::ImageDigest,
+        obstacle::is_eligible,
+        plan::{describe_start, running_version},
+        skipped_hook::Update,
+        snapshot::Snapshot,
+    },
+    print::plan::{Plan, Row, detail_row, row},
     read::SnapshotParts,
 };
 
@@ -61,10 +65,26 @@ struct PendingUpdate<'a> {
 }
 
 pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    let mut agreement = Agreement::default();
+    loop {
+        if let Some(exit) = Box::pin(attempt(args, &mut agreement, session)).await? {
+            return Ok(exit);
+        }
+    }
+}
+
+/// Returns `None` if the target must be read again.
+async fn attempt(
+    args: &ApproveArgs,
+    agreement: &mut Agreement,
+    session: &mut Session<'_>,
+) -> Result<Option<Exit>, Error> {
     let parts =
         SnapshotParts { helm_records: true, surroundings: true, ..SnapshotParts::for_plan() };
     let target = Target::read(&args.name, parts, session).await?;
-    target.warn_of_outage(session)?;
+    if agreement.is_new() {
+        target.warn_of_outage(session)?;
+    }
 
     let version = match &args.tag {
         Some(text) => &target.resolve_candidate(text)?.tag,
@@ -92,7 +112,7 @@ pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result
             session.out.print_note(format!("hint: {}", start_now_command(&target, version)))?;
         }
         print_result(first_release, "unchanged", &args.change, session)?;
-        return Ok(Exit::Done);
+        return Ok(Some(Exit::Done));
     }
     require_need_for_approval(&target, &updates, version, args)?;
 
@@ -103,11 +123,13 @@ pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result
         &Update::from_releases(&target.snapshot, version),
     )?;
 
-    let now = session.out.now();
-    let starts = describe_start(&target, members, version, args.now, now);
-    let prompt = Prompt::unless(args.yes, REFUSAL);
-    if !confirm_plan(&build_plan(&target, &updates, starts, now), prompt, &args.change, session)? {
-        return Ok(Exit::Done);
+    let forecast = target.forecast(Change::Approve { version, skips_window: args.now }, session);
+    let starts = describe_approved_start(&target, &forecast, version, args.now);
+    let plan = build_plan(&target, &updates, starts, session.out.now());
+    match agreement.confirm(plan, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+        Answer::GoOn => {}
+        Answer::Stop => return Ok(Some(Exit::Done)),
+        Answer::ReadAgain => return Ok(None),
     }
 
     let approver = identity::look_up_user(&target.cluster, session).await;
@@ -122,7 +144,7 @@ pub(crate) async fn run(args: &ApproveArgs, session: &mut Session<'_>) -> Result
 
     print_result(written.first().unwrap_or(first_release), "approved", &args.change, session)?;
     session.out.print_note(format!("hint: {}", target.command_to_follow()))?;
-    Ok(Exit::Done)
+    Ok(Some(Exit::Done))
 }
 
 /// Returns the Release's approval if it already allows all that the user asks for. With `--now`, an
@@ -311,8 +333,38 @@ fn build_plan(
         rows.extend(target.rows_about_jobs(tag(first.release), now));
     }
 
+    rows.extend(updates.first().into_iter().flat_map(|first| other_approvals(target, first)));
     rows.push(row("starts", starts));
     target.plan("Approve", rows)
+}
+
+/// Names the other versions that are approved and have yet to start.
+fn other_approvals(target: &Target, update: &PendingUpdate<'_>) -> Vec<Row> {
+    let is_pending = |release: &&Release| {
+        let mut candidates = candidates(update.member);
+        tag(release) != tag(update.release)
+            && candidates.any(|candidate| candidate.tag == tag(release) && is_eligible(candidate))
+    };
+    let rows = update.member.releases.values().filter(is_pending).filter_map(|release| {
+        let Approved { by, .. } = Approved::from_release_if_valid(release, &target.prefix)?;
+        Some(row("also", format!("{} is approved already, by {by}", tag(release))))
+    });
+    rows.collect()
+}
+
+/// Says when the update starts once it is approved.
+fn describe_approved_start(
+    target: &Target,
+    forecast: &Forecast,
+    version: &str,
+    skips_window: bool,
+) -> String {
+    let start = describe_start(forecast, version);
+    let is_next = matches!(&forecast.next, Next::Update(update) if update.version == version);
+    if is_next && skips_window && target.annotation(AnnotationKey::Window).is_some() {
+        return format!("{start}, even outside its window");
+    }
+    start
 }
 
 /// An approval names each image with its digest, even if the workload will get only the tag.

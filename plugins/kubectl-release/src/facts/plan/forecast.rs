@@ -1,0 +1,169 @@
+//! Asks the engine which version starts next, and puts its answer into words.
+
+use belay_api::AnnotationPrefix;
+use belay_engine::plan::forecast::{self, Change, Delay, Forecast, Next, Update, WaitingVersion};
+use jiff::Timestamp;
+
+use super::Members;
+use crate::facts::snapshot::Snapshot;
+
+/// How many waiting versions a plan names.
+const MAX_WAITING: usize = 3;
+
+/// Predicts what follows a change. The snapshot needs its Releases, Rollbacks and members. If one
+/// of those could not be read, the forecast is unknown.
+pub fn forecast(
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+    change: Change<'_>,
+    now: Timestamp,
+) -> Forecast {
+    let all = match snapshot.require_members() {
+        Ok(all) => all,
+        Err(error) => return Forecast::unknown(error.message.as_str()),
+    };
+    let mut unread = all.iter().filter_map(|member| {
+        member.workload.unknown_reason().or(member.rollbacks.unknown_reason())
+    });
+    if let Some(why) = unread.next() {
+        return Forecast::unknown(why.describe());
+    }
+
+    match (Members { all, is_frozen: snapshot.is_frozen, prefix, now }).stored(snapshot) {
+        Ok(stored) => forecast::forecast(&stored, change, now),
+        Err(why) => Forecast::unknown(why.to_string()),
+    }
+}
+
+/// Whether a forecast says no more than that no known version follows.
+pub fn is_uneventful(forecast: &Forecast) -> bool {
+    matches!(forecast.next, Next::NewVersion | Next::NamedVersion)
+}
+
+/// Says what the operator does next: `Belay deploys v1.1.0 after the hold has ended`.
+pub fn describe_next(forecast: &Forecast) -> String {
+    match &forecast.next {
+        Next::Update(update) => {
+            let mut parts = vec![format!("Belay deploys {}", update.version)];
+            parts.extend(describe_delays(&forecast.delays));
+            let migration = if update.migrates { ", and runs its migration first" } else { "" };
+            format!("{}{migration}{}", parts.join(" "), condition(update))
+        }
+        Next::Waiting(versions) => {
+            let describe = |waiting: &WaitingVersion| {
+                format!("{} waits: {}: {}", waiting.version, waiting.gate, waiting.message)
+            };
+            let named: Vec<_> = versions.iter().take(MAX_WAITING).map(describe).collect();
+            let holds: Vec<_> =
+                forecast.delays.iter().filter(|delay| is_hold(delay)).cloned().collect();
+            match describe_delays(&holds) {
+                Some(after) => format!("{after}, {}", named.join("; ")),
+                None => named.join("; "),
+            }
+        }
+        Next::NewVersion => "nothing, until a new version appears".to_owned(),
+        Next::NamedVersion => "nothing, until a CI job or `deploy` names a version".to_owned(),
+        Next::Stalled { member, reason } => {
+            format!("nothing, while {member} is stalled ({reason})")
+        }
+        Next::Observed(why) => why.clone(),
+        Next::Unknown(why) => format!("unknown: {why}"),
+    }
+}
+
+/// Says when `version` starts: `now`, or `after the hold has ended`.
+pub fn describe_start(forecast: &Forecast, version: &str) -> String {
+    let delays = describe_delays(&forecast.delays);
+    let last_wait = match &forecast.next {
+        Next::Update(update) if update.version == version => {
+            return format!("{}{}", delays.as_deref().unwrap_or("now"), condition(update));
+        }
+        Next::Waiting(versions) => {
+            let own = versions.iter().find(|waiting| waiting.version == version);
+            own.map(|WaitingVersion { member, gate, message, .. }| {
+                format!("it has passed the gate {gate} on {member} ({message})")
+            })
+        }
+        Next::Stalled { member, reason } => {
+            Some(format!("{member} is no longer stalled ({reason})"))
+        }
+        Next::Unknown(_) => return describe_next(forecast),
+        _ => None,
+    };
+
+    match (delays, last_wait) {
+        (Some(delays), Some(last_wait)) => format!("{delays}, and after {last_wait}"),
+        (None, Some(last_wait)) => format!("after {last_wait}"),
+        (_, None) => format!("{version} is not next: {}", describe_next(forecast)),
+    }
+}
+
+fn condition(update: &Update) -> &'static str {
+    if update.needs_image { ", if the registry has its image" } else { "" }
+}
+
+fn is_hold(delay: &Delay) -> bool {
+    matches!(delay, Delay::Hold { .. } | Delay::Freeze)
+}
+
+fn describe_delays(delays: &[Delay]) -> Option<String> {
+    let describe = |delay: &Delay| match delay {
+        Delay::Rollback => "after the rollback".to_owned(),
+        Delay::Rollout => "after the rollout that is under way".to_owned(),
+        Delay::Hold { member: None } => "after the hold has ended".to_owned(),
+        Delay::Hold { member: Some(member) } => format!("after the hold of {member} has ended"),
+        Delay::Freeze => "after the hold of the namespace has ended".to_owned(),
+        // Nobody knows when a hold ends, and so which window follows it.
+        Delay::Window { .. } if delays.iter().any(is_hold) => "inside the window".to_owned(),
+        Delay::Window { opens } => {
+            format!("inside the window that opens on {}", opens.strftime("%a %F at %R %Q"))
+        }
+    };
+    let parts: Vec<_> = delays.iter().map(describe).collect();
+    (!parts.is_empty()).then(|| parts.join(", and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_api::target::Gate;
+    use rstest::rstest;
+
+    use super::*;
+
+    fn update(version: &str, needs_image: bool) -> Next {
+        Next::Update(Update { version: version.to_owned(), migrates: false, needs_image })
+    }
+
+    fn paused(version: &str) -> Next {
+        Next::Waiting(vec![WaitingVersion {
+            version: version.to_owned(),
+            member: "jobs".to_owned(),
+            gate: Gate::InFlight,
+            message: "it is paused".to_owned(),
+        }])
+    }
+
+    #[rstest]
+    #[case(vec![], update("v2", false), "now")]
+    #[case(vec![], update("v2", true), "now, if the registry has its image")]
+    #[case(
+        vec![Delay::Rollback, Delay::Hold { member: Some("jobs".to_owned()) }],
+        update("v2", false),
+        "after the rollback, and after the hold of jobs has ended"
+    )]
+    #[case(
+        vec![Delay::Hold { member: None }],
+        update("v3", false),
+        "v2 is not next: Belay deploys v3 after the hold has ended"
+    )]
+    #[case(vec![], paused("v2"), "after it has passed the gate InFlight on jobs (it is paused)")]
+    #[case(vec![], paused("v3"), "v2 is not next: v3 waits: InFlight: it is paused")]
+    #[case(vec![Delay::Rollout], Next::Unknown("no access".to_owned()), "unknown: no access")]
+    fn a_start_is_promised_only_to_the_version_that_is_next(
+        #[case] delays: Vec<Delay>,
+        #[case] next: Next,
+        #[case] expected: &str,
+    ) {
+        assert_eq!(describe_start(&Forecast { delays, next }, "v2"), expected);
+    }
+}
