@@ -9,14 +9,13 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{
     Release,
     annotations::{AnnotationKey, Mode},
-    conditions::{ConditionStatus, State as _},
     target::{EventReason, Note, StalledReason, TargetStatus},
 };
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Plan, PlannedEvent, Step,
+    availability::watch_stalled,
     findings::{Findings, Stall},
     pause, report,
     saved_settings::{Correction, SavedSettings},
@@ -75,7 +74,7 @@ pub(super) fn admit<'a>(
 
     claim(&target)?;
     if let Some(message) = opt_in_message(&target) {
-        return Break(wait_for_opt_in(&target, message));
+        return Break(admission.wait_for_opt_in(message));
     }
     Continue(target)
 }
@@ -180,7 +179,7 @@ impl Admission<'_> {
 
     /// Stalls a target for which nothing can be planned.
     fn stall(&self, stall: Stall, problems: String) -> Plan {
-        let Self { observed, workload, settings, now, .. } = *self;
+        let Self { observed, settings, now, .. } = *self;
         let stored = self.stored_status();
 
         let has_other_owner = match observed.neighbours.value() {
@@ -200,7 +199,28 @@ impl Admission<'_> {
             Some(step) if settings.may_write(&observed.namespace) => {
                 Plan { step: Some(step), ..Plan::default() }
             }
-            _ => report::stalled(stall, problems.into(), workload, settings, stored, now),
+            _ => {
+                let mut findings = Findings::default();
+                findings.stall(stall, problems);
+                self.report_stall(findings)
+            }
+        }
+    }
+
+    /// Stalls the target, with the note that keeps it stalled in later reconciles.
+    fn wait_for_opt_in(&self, message: Message) -> Plan {
+        let mut findings = Findings::default();
+        findings.note(Note::OptInNeeded, message.to_string());
+        findings.stall(Stall::InvalidConfig, message);
+        self.report_stall(findings)
+    }
+
+    /// A stall stops updates, but not the alarm.
+    fn report_stall(&self, mut findings: Findings) -> Plan {
+        let Self { observed, workload, settings, now, .. } = *self;
+        match watch_stalled(observed, workload, settings, now, &mut findings) {
+            Some(step) => Plan { step: Some(step), ..Plan::default() },
+            None => report::stalled(findings, workload, settings, self.stored_status(), now),
         }
     }
 }
@@ -222,21 +242,6 @@ fn opt_in_message(target: &Target<'_>) -> Option<Message> {
         format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
         "to update all of them now, hold the target and then resume it",
     ))
-}
-
-/// Stalls the target, with the note that keeps it stalled in later reconciles.
-fn wait_for_opt_in(target: &Target<'_>, message: Message) -> Plan {
-    let since = Time(target.noted_since(Note::OptInNeeded));
-    let note =
-        Note::OptInNeeded.condition(ConditionStatus::True, &message.to_string(), None, since);
-
-    let Target { workload, operator, stored_status, now, .. } = *target;
-    let mut plan =
-        report::stalled(Stall::InvalidConfig, message, workload, operator, stored_status, now);
-    if let Some(status) = &mut plan.status {
-        status.conditions.push(note);
-    }
-    plan
 }
 
 /// Continues if the ReleaseTarget names this operator. Otherwise the plan claims the ReleaseTarget,

@@ -89,8 +89,7 @@ fn plan_target(
     settings: &Settings,
     now: Timestamp,
 ) -> ControlFlow<Plan, Plan> {
-    let mut target = admit::admit(observed, settings, now)
-        .map_break(|plan| availability::watch_stalled(observed, settings, now, plan))?;
+    let mut target = admit::admit(observed, settings, now)?;
 
     // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);

@@ -37,6 +37,7 @@ pub const ANNOTATIONS: &[(AnnotationKey, Form, &[Carrier])] = &[
     (AnnotationKey::Journal, Json, &[Rollback]),
     (AnnotationKey::Kept, Value, &[Workload]),
     (AnnotationKey::Migration, Json, &[Release]),
+    (AnnotationKey::OutageLog, Json, &[Release]),
     (AnnotationKey::PauseExpires, Value, &[ScaledObject]),
     (AnnotationKey::PauseOwner, Json, &[ScaledObject]),
     (AnnotationKey::Piped, Json, &[Workload, Release]),
@@ -62,6 +63,7 @@ pub mod held;
 pub mod held_by;
 pub mod hold_log;
 pub mod journal;
+pub mod outage_log;
 pub mod pause_owner;
 pub mod rejected;
 pub mod run_causes;

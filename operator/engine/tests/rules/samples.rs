@@ -42,6 +42,7 @@ const FILES: &[(&str, &str)] = &files![
     "c5f1eeb",
     "3d56d21",
     "d819710",
+    "decisions",
     "7dbeedd",
     "mark-without-start",
     "outage-log",

@@ -6,6 +6,7 @@ use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, NamedValue as _, Release, ReleaseTarget, Rollback,
     annotations::AnnotationKey, release::ReleaseStatus, rollback::RollbackStatus,
 };
+use belay_engine::stored::decisions;
 use belay_engine::stored::{
     ANNOTATIONS, Carrier, Form, approved::Approved, blocked::Block, checks::Checks, chosen::Chosen,
     comparison::Comparison, deploy::DeployRequest, digests::Digests, failure_log::FailureLog,
@@ -130,6 +131,7 @@ fn read(stored: &Stored, value: &Value) -> Option<Value> {
         AnnotationKey::Checks => through::<Checks>(value),
         AnnotationKey::Chosen => through::<Chosen>(value),
         AnnotationKey::Comparison => through::<Comparison>(value),
+        AnnotationKey::Decisions => through::<Vec<decisions::Decision>>(value),
         AnnotationKey::Deploy => through::<DeployRequest>(value),
         AnnotationKey::Digests => through::<Digests>(value),
         AnnotationKey::FailureLog => through::<FailureLog>(value),

@@ -24,6 +24,7 @@ use serde::Serialize;
 use super::{
     age,
     history::{HistoryEntry, find_activating_rollback, given_reason},
+    state::outages,
 };
 use crate::print::Paint;
 
@@ -153,7 +154,7 @@ impl TimelineRow {
     pub fn paint(&self) -> Paint {
         match self.event {
             DEPLOYED => Paint::Plain,
-            FAILED | NOT_ROLLED_BACK => Paint::Bad,
+            FAILED | NOT_ROLLED_BACK | outages::OUTAGE => Paint::Bad,
             _ => Paint::Warn,
         }
     }
@@ -250,6 +251,7 @@ impl<'a> Timeline<'a> {
             self.rows.extend(activation_rows(release, activation, &target.rollbacks, prefix));
         }
         self.holds.add_ended(release, prefix);
+        self.rows.extend(outages::ended_rows(release, prefix));
     }
 
     /// Returns the rows, newest first.

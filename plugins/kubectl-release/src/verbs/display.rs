@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::{
     Error, Session,
     cli::global::GlobalArgs,
-    facts::{age, snapshot::Operators},
+    facts::{age, last_lines::LastLines, snapshot::Operators},
     print::{Line, Paint, Style, width},
 };
 
@@ -17,6 +17,8 @@ pub(super) const VALUE_COLUMN: usize = 13;
 /// The column of the detail after a value, if the value leaves room.
 const DETAIL_COLUMN: usize = 44;
 const MIN_DETAIL_GAP: usize = 3;
+/// What precedes each line of a log.
+const LOG_MARGIN: &str = "  | ";
 
 /// The room that a watch leaves for a status, so that its lines stay aligned when that changes.
 pub(super) const STATUS_WIDTH: usize = "Progressing".len();
@@ -139,4 +141,15 @@ pub(super) fn note_unparsed(
 
 pub(super) fn pluralize(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
+
+/// The end of a failed version's log, under its heading.
+pub(super) fn format_last_lines(last_lines: &LastLines) -> Vec<Line> {
+    let mut lines = vec![Line::from(last_lines.heading.as_str()).with_hanging_indent(0)];
+    for line in &last_lines.lines {
+        // The bar keeps a line from passing for advice, or for a command to a CI runner.
+        let line = Line::new().dim(LOG_MARGIN).plain(line.as_str());
+        lines.push(line.with_hanging_indent(LOG_MARGIN.len()));
+    }
+    lines
 }

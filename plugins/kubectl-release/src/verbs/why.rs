@@ -4,7 +4,10 @@ use belay_api::{AnnotationPrefix, NextStep, target::Note};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::automation::{next_steps, pipeline_title};
+use super::{
+    automation::{next_steps, pipeline_title},
+    display::format_last_lines,
+};
 use crate::{
     Error, Exit, Session,
     cli::output::OutputArgs,
@@ -33,8 +36,6 @@ const OUTAGE_CAUSE: &str = "no operator runs, so nothing moves and these steps m
 const ROW_COLUMN: usize = 12;
 /// The column at which a cause or a next step begins.
 const ADVICE_COLUMN: usize = 8;
-/// What precedes each line of a log.
-const LOG_MARGIN: &str = "  | ";
 
 #[derive(Debug, Clone, Args)]
 pub struct WhyArgs {
@@ -267,13 +268,8 @@ impl WhyReport {
                 out.print_line(line.with_hanging_indent(width + 4))?;
             }
         }
-        if let Some(LastLines { heading, lines }) = &self.last_lines {
-            out.print_line(Line::from(heading.as_str()).with_hanging_indent(0))?;
-            for line in lines {
-                // The bar keeps a line from passing for advice, or for a command to a CI runner.
-                let line = Line::new().dim(LOG_MARGIN).plain(line.as_str());
-                out.print_line(line.with_hanging_indent(LOG_MARGIN.len()))?;
-            }
+        if let Some(last_lines) = &self.last_lines {
+            out.print_lines(format_last_lines(last_lines))?;
         }
         for (index, step) in self.next_steps.iter().enumerate() {
             out.print_line(advice_line(if index == 0 { "Next:" } else { "" }, step))?;

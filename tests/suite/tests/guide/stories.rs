@@ -36,6 +36,7 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::advice("advice", Major::Four)]
 #[case::everyday("everyday", Major::Four)]
 #[case::choices("choices", Major::Four)]
+#[case::plans("plans", Major::Four)]
 #[case::odd_tags("odd-tags", Major::Four)]
 #[case::jobs("jobs", Major::Four)]
 #[case::skipped_job("skipped-job", Major::Four)]
@@ -46,6 +47,8 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::same_name("same-name", Major::Four)]
 #[case::replaced("replaced", Major::Four)]
 #[case::exhaustive_replaced_with_helm_3("replaced", Major::Three)]
+#[case::forgotten_flag("forgotten-flag", Major::Three)]
+#[case::exhaustive_forgotten_flag_with_helm_4("forgotten-flag", Major::Four)]
 #[case::dropped("dropped", Major::Four)]
 #[case::dropped_with_helm_3("dropped", Major::Three)]
 #[tokio::test]
@@ -99,7 +102,8 @@ async fn a_failed_update_says_why() -> Result<()> {
 
     let chat = bed.chat_lines();
     ensure!(chat.iter().all(|line| !line.contains("discount_code")), "{chat:#?}");
-    ensure!(chat.iter().all(|line| !line.contains("`1.0.1` serves")), "{chat:#?}");
+    let says_it_serves = |line: &String| line.replace(" still ", " ").contains("`1.0.1` serves");
+    ensure!(!chat.iter().any(says_it_serves), "{chat:#?}");
     Ok(())
 }
 

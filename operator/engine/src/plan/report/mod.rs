@@ -14,14 +14,11 @@ use jiff::Timestamp;
 
 use self::conditions::TargetHealth;
 use super::{
-    Plan, Rollout, StageOutcome,
-    findings::{Findings, Stall},
-    target_view::Target,
+    Plan, Rollout, SharedLimitDemand, StageOutcome, findings::Findings, target_view::Target,
 };
 use crate::{
     observed::{Accuracy, WorkloadFacts},
     settings::Settings,
-    support::message::Message,
 };
 
 pub(super) fn report(
@@ -80,22 +77,20 @@ pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
 
 /// The plan for a workload that is stalled before any stage has run, as by invalid annotations.
 pub(super) fn stalled(
-    stall: Stall,
-    problems: Message,
+    findings: Findings,
     workload: &WorkloadFacts,
     settings: &Settings,
     stored: Option<&TargetStatus>,
     now: Timestamp,
 ) -> Plan {
-    let mut findings = Findings::default();
-    findings.stall(stall, problems);
     let conclusions = findings.conclude();
-
     let conditions = conditions::build(&conclusions, TargetHealth::unknown(), stored, now);
 
     let identity = status::with_identity(stored, workload, settings);
     let status = TargetStatus { waiting: None, conditions, ..identity };
-    Plan { status: Some(Box::new(status)), ..conclusions.plan }
+    let watches_pods = conclusions.needs_pods;
+    let demand = SharedLimitDemand { is_after_verdict: watches_pods, ..Default::default() };
+    Plan { status: Some(Box::new(status)), watches_pods, demand, ..conclusions.plan }
 }
 
 /// The plan after a failed read: `Ready` becomes Unknown, and everything else stays.

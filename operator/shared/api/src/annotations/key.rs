@@ -225,6 +225,9 @@ table! {
         HoldLog = "hold-log", WrittenByBelay,
         /// On a Release: the last ten outages that began while it was active.
         OutageLog = "outage-log", WrittenByBelay,
+        /// On a Release: who has rejected or allowed a version, or resumed the target, while it was
+        /// active. It keeps the last twenty entries.
+        Decisions = "decisions", WrittenByBelay,
         /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
         /// fixed tag: the manifests of its image and the platforms that it lacks. It also lists
         /// later pushes of the same image, and the digest of the migration's image if that is a

@@ -340,7 +340,7 @@ named_values! {
         /// after this note's time.
         PodNotCreated = "PodNotCreated",
         /// Pods fail or are missing. The message quotes what the status of the pods or of the
-        /// workload reports.
+        /// workload reports. On a Release: the pods' last problem in a run that got no verdict.
         PodProblem = "PodProblem" => [Why],
         /// A container fails that Belay does not update, and those that it does update are ready.
         OtherContainerFails = "OtherContainerFails" => [Why],

@@ -147,8 +147,8 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| from_state(evidence))
         .or_else(|| why_read_only(evidence.status).map(observing))
         .or_else(|| from_progress(evidence))
-        // An outage matters more than whatever keeps the next version away.
-        .or_else(|| from_pods(evidence).filter(|_| evidence.has_no_ready_pod()))
+        // A pod that the workload needs matters more than whatever keeps the next version away.
+        .or_else(|| from_pods(evidence).filter(|_| needs_more_pods(evidence)))
         .or_else(|| from_hold(evidence))
         .or_else(|| from_rollback(evidence))
         .or_else(|| from_candidate(evidence))
@@ -166,6 +166,11 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         cause.message = format!("{}; {change}", cause.text());
     }
     Some(Cause { upcoming_action: describe_wait(evidence), ..cause })
+}
+
+fn needs_more_pods(evidence: &Evidence<'_>) -> bool {
+    let rollout = &evidence.pods.rollout;
+    evidence.has_no_ready_pod() || rollout.available.min(rollout.updated) < rollout.desired_replicas
 }
 
 /// What is wrong with the pods now, if the cause should say that and does not. A stored message may

@@ -28,11 +28,11 @@ pub use self::{
 use super::{
     changes::Changes,
     explanation::{Placeholders, collect_placeholders},
-    history::rollback_cause,
     obstacle::{StuckRelease, UnreadyPod},
     pod_findings::PodFindings,
     setup::{self, SetupProblem},
     snapshot::Snapshot,
+    state::explain_rollback,
     summary::TargetSummary,
 };
 
@@ -72,7 +72,8 @@ impl Diagnosis {
         let pods = PodFindings::new(snapshot, prefix, now);
         let stuck_release = StuckRelease::from_status(status);
         let rollback_reason = if state.reason == Some(TargetReadyReason::RolledBack) {
-            Some(rollback_cause(snapshot).unwrap_or_else(|| state.message.clone()))
+            let why = explain_rollback(snapshot, &snapshot.members);
+            Some(why.unwrap_or_else(|| state.message.clone()))
         } else {
             None
         };

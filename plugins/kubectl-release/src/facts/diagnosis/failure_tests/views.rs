@@ -42,8 +42,10 @@ pub(super) fn assert_all_agree(snapshot: &Snapshot, now: Timestamp) {
     let word = cell.plain_text(style);
     let painted = |text: &str| style.paint(state.icon().paint(), text);
     assert_eq!(cell.render(style), painted(&word));
-    let expected = painted(&format!("{word} {}", state.icon().as_str()));
-    assert!(header.render(style).contains(&expected), "{header:?}");
+    let shows = |word: &str| {
+        header.render(style).contains(&painted(&format!("{word} {}", state.icon().as_str())))
+    };
+    assert!(shows(state.label()) || shows(&word), "{header:?}");
 
     if why.assessment.pods.is_some_and(PodCount::are_missing) {
         assert!(matches!(state.icon(), Icon::Warn | Icon::Bad), "{state:?}");

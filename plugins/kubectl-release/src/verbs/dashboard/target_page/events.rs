@@ -1,7 +1,13 @@
 //! A target's timeline, with a button for each version that it can roll back to.
 
 use belay_api::reasons::HealthyReason;
-use belay_engine::{history::reason, stored::rejected::Rejected};
+use belay_engine::{
+    history::reason,
+    stored::{
+        decisions::{Action, Decision},
+        rejected::Rejected,
+    },
+};
 
 use super::{Badge, PageInputs, said::Said};
 use crate::{
@@ -41,11 +47,21 @@ impl PageInputs<'_> {
         matches!(health, Some(HealthyReason::Rolling | HealthyReason::Baking))
     }
 
-    /// The rejections that are in force.
+    /// The rejections that are in force, and that the timeline has no row for.
     fn rejections(&self) -> Vec<TimelineEvent> {
         let releases = self.snapshot.releases.values();
-        let rejections =
-            releases.flat_map(|release| Rejected::all_from_release(release, &self.prefix));
+        let recorded: Vec<_> = self
+            .snapshot
+            .releases
+            .values()
+            .flat_map(|release| Decision::all_from_release(release, &self.prefix))
+            .filter(|decision| decision.action == Action::Rejected)
+            .filter_map(|decision| decision.version)
+            .collect();
+
+        let rejections = releases
+            .flat_map(|release| Rejected::all_from_release(release, &self.prefix))
+            .filter(|rejected| !recorded.iter().any(|version| version == rejected.tag));
         let event = |rejected: Rejected<'_>| TimelineEvent {
             action: Badge::new(Icon::Warn, "rejected"),
             version: Some(rejected.tag.to_owned()),

@@ -17,7 +17,10 @@ use crate::{
         undone::find_cause,
     },
     read::SnapshotParts,
-    verbs::deploy::{args::DeployArgs, readings::Readings},
+    verbs::{
+        deploy::{args::DeployArgs, readings::Readings},
+        display::format_last_lines,
+    },
 };
 
 /// How long the operator may take to notice Helm's undo.
@@ -38,8 +41,7 @@ pub(super) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
         && args.logs
         && let Some(last_lines) = LastLines::find_for_image(member, tag, &prefix, now)
     {
-        session.out.print_line(last_lines.heading)?;
-        session.out.print_lines(last_lines.lines.iter().map(|line| format!("  | {line}")))?;
+        session.out.print_lines(format_last_lines(&last_lines))?;
     }
     session.out.print_line(describe_workload(&snapshot, &prefix))?;
 
