@@ -143,6 +143,7 @@ Examples:
     #[command(after_help = "\
 Examples:
   kubectl release leave web
+  kubectl release leave --group shop
   kubectl release leave --all -A --dry-run")]
     Leave(LeaveArgs),
     /// Record the version that your pipeline has deployed as the target's active Release

@@ -1,6 +1,6 @@
 //! Reads which images the workloads have, and which digests their pods have pulled.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::AnnotationPrefix;
 use belay_engine::{judge::pulled_digest, slim::Pod, workload::WorkloadKind};
@@ -18,7 +18,10 @@ use super::{
 use crate::{
     Error, ErrorClass,
     connect::Cluster,
-    facts::outdated::{CheckedWorkloads, ImageUse},
+    facts::{
+        outdated::{CheckedWorkloads, ImageUse},
+        snapshot::NOT_SERVED,
+    },
 };
 
 const CONCURRENT_LISTS: usize = 8;
@@ -58,23 +61,44 @@ impl Cluster {
     }
 
     /// Returns the name of the ScaledObject that scales each of these workloads, with the workload.
-    /// They are in one namespace. It is an error if KEDA is not installed.
+    /// They are in one namespace. There are none if KEDA is not installed.
     pub async fn find_scaled_objects<'u>(
         &self,
         members: &[&'u ImageUse],
     ) -> Result<Vec<(String, &'u ImageUse)>, Error> {
         let kind = GroupVersionKind::gvk("keda.sh", "v1alpha1", "ScaledObject");
         let namespace = members.first().map(|member| member.namespace.as_str());
-        let objects = self.list_all(&ApiResource::from_gvk(&kind), namespace).await?;
+        let objects = match self.list_all(&ApiResource::from_gvk(&kind), namespace).await {
+            Ok(objects) => objects,
+            Err(error) if error.has_reason(NOT_SERVED) => Vec::new(),
+            // The API server checks the permission first, also for a kind that it does not serve.
+            Err(error) => match self.discover_resource(&kind.api_version(), &kind.kind).await {
+                Err(missing) if missing.class == ErrorClass::NotFound => Vec::new(),
+                _ => return Err(error),
+            },
+        };
 
+        let by_name: BTreeMap<_, _> =
+            members.iter().map(|member| ((member.kind.as_str(), &*member.name), *member)).collect();
         let found = objects.iter().filter_map(|object| {
             let target = &object.data["spec"]["scaleTargetRef"];
             let kind = target["kind"].as_str().unwrap_or(WorkloadKind::Deployment.as_str());
-            let is_scaled =
-                |member: &&ImageUse| member.kind.as_str() == kind && target["name"] == member.name;
-            Some((object.name_any(), members.iter().copied().find(is_scaled)?))
+            Some((object.name_any(), *by_name.get(&(kind, target["name"].as_str()?))?))
         });
         Ok(found.collect())
+    }
+
+    /// Names the other namespaces in which a workload has the same image repository.
+    pub async fn find_other_namespaces(
+        &self,
+        used: &ImageUse,
+        prefix: &AnnotationPrefix,
+    ) -> Result<Vec<String>, Error> {
+        let (mut uses, _) = self.list_images(None, None, prefix).await?;
+        uses.retain(|other| other.namespace != used.namespace && used.has_repository_of(other));
+
+        let namespaces: BTreeSet<_> = uses.into_iter().map(|other| other.namespace).collect();
+        Ok(namespaces.into_iter().collect())
     }
 
     /// Lists the pods that belong to none of the workloads, as `NAMESPACE/NAME`.

@@ -172,7 +172,7 @@ fn held_targets(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<St
 }
 
 /// Returns the namespaces that have the annotation `hold`.
-async fn list_frozen_namespaces(
+pub(super) async fn list_frozen_namespaces(
     cluster: &Cluster,
     prefixes: &[AnnotationPrefix],
 ) -> Result<Vec<String>, Error> {
@@ -186,6 +186,17 @@ async fn list_frozen_namespaces(
         }
     }
     Ok(names)
+}
+
+/// Ends the freeze of one namespace, and returns the namespace.
+pub(super) async fn end_freeze(
+    cluster: &Cluster,
+    name: &str,
+    prefixes: &[AnnotationPrefix],
+    dry_run: DryRun,
+) -> Result<DynamicObject, Error> {
+    let action = FreezeAction::Resume;
+    Ok(annotate_namespace(cluster, name, prefixes, action, None, dry_run).await?.namespace)
 }
 
 struct Annotated {

@@ -88,7 +88,12 @@ impl Question {
                     "These settings do not bring patches that are pushed under the tag {tag} again."
                 ))
             }
-            TagStyle::Version { major, minor } => self.advise_versions(major, minor, facts, now),
+            TagStyle::Version { major, minor } => {
+                let mut advice = self.advise_versions(major, minor, facts, now);
+                let unclear = self.find_unclear_tags(facts, now);
+                advice.remarks.extend(unclear.map(|why| format!("With these settings, {why}.")));
+                advice
+            }
         }
     }
 

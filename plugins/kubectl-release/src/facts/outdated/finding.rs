@@ -116,7 +116,10 @@ impl Question {
         let status = match (in_all.chosen(), &in_all.obstacle) {
             _ if newer_in_other_form.is_some() => Status::Outdated,
             (Some(_), _) => Status::Outdated,
-            (None, None) => Status::UpToDate,
+            (None, None) => match self.find_unclear_tags(facts, now) {
+                Some(why) => return Finding::unknown(why),
+                None => Status::UpToDate,
+            },
             (None, Some(Obstacle::NoNextTag(why) | Obstacle::ProbablyNoNextTag(why))) => {
                 return Finding::unknown(why);
             }
@@ -143,6 +146,14 @@ impl Question {
             is_registry_failure: false,
             doubts: Doubts { is_date_unchecked, is_digest_unchecked: false },
         }
+    }
+
+    pub(super) fn find_unclear_tags(
+        &self,
+        facts: &RepositoryFacts,
+        now: Timestamp,
+    ) -> Option<String> {
+        self.describe_unclear_tags(self.in_all.as_ref()?, facts, now)
     }
 
     fn compare_digests(

@@ -4,9 +4,12 @@
 //! group whose members differ in their settings gets no updates. So a workload joins followed ones
 //! only if it is clear which ones, and then takes their settings.
 
+use std::collections::BTreeSet;
+
 use belay_api::annotations::AnnotationKey;
 use belay_engine::{
     annotations::{AGREED_SETTINGS, Source},
+    group::Group,
     workload::WorkloadKind,
 };
 
@@ -14,6 +17,9 @@ use super::{ImageUse, Support};
 
 /// A group's name is a DNS label. This leaves room for a number at its end.
 const MAX_NAME_CHARS: usize = 58;
+
+/// This leaves room for the number of a part.
+const MAX_STEM_CHARS: usize = MAX_NAME_CHARS - 6;
 
 /// The further settings that decide which image a version has.
 const IMAGE_SETTINGS: [AnnotationKey; 3] =
@@ -75,15 +81,8 @@ impl<'a> GroupChoice<'a> {
             return None;
         }
 
-        let repository = used.question.as_ref()?.image.repository();
-        let is_relative = |other: &&&ImageUse| {
-            other
-                .question
-                .as_ref()
-                .is_some_and(|question| question.image.repository() == repository)
-        };
-        let mut relatives: Vec<_> =
-            others.iter().filter(is_relative).map(|other| other.workload()).collect();
+        let relatives = others.iter().filter(|other| used.has_repository_of(other));
+        let mut relatives: Vec<_> = relatives.map(|other| other.workload()).collect();
         relatives.dedup();
 
         let needs_group = used.group().is_none();
@@ -131,6 +130,39 @@ impl<'a> SharedGroup<'a> {
     }
 }
 
+/// A part of the workloads that are too many for one group.
+#[derive(Debug)]
+pub struct NewGroup {
+    pub name: String,
+    pub workloads: Vec<String>,
+}
+
+/// Returns `None` if the `members` fit into the group `name`. Otherwise it divides those that have
+/// no group yet among new ones. `others` are the images of the namespace.
+pub fn split_if_too_large(
+    name: &str,
+    members: &[&ImageUse],
+    others: &[ImageUse],
+) -> Option<Vec<NewGroup>> {
+    let others: Vec<_> = others.iter().collect();
+    let present = others.iter().filter(|other| other.group() == Some(name));
+    let all: BTreeSet<_> = members.iter().chain(present).map(|member| member.workload()).collect();
+    if all.len() <= Group::MAX_MEMBERS {
+        return None;
+    }
+
+    let free = members.iter().filter(|member| member.group().is_none());
+    let free: Vec<_> = free.map(|member| member.workload()).collect();
+    // One place stays free for a followed workload that has no group, and that they may join.
+    let count = free.len().div_ceil(Group::MAX_MEMBERS - 1).max(1);
+    let parts = (1..).zip(free.chunks(free.len().div_ceil(count).max(1)));
+    let groups = parts.map(|(number, part): (usize, _)| NewGroup {
+        name: unused_name(&format!("{name:.MAX_STEM_CHARS$}-{number}"), &others),
+        workloads: part.to_vec(),
+    });
+    Some(groups.collect())
+}
+
 /// The value of `image` with which Belay picks the right container of `used`, if it needs one.
 fn image_setting(used: &ImageUse, member: &ImageUse) -> Option<String> {
     // A member that lists its containers may follow several repositories, and name another one.
@@ -169,7 +201,10 @@ mod tests {
     use rstest::rstest;
     use serde_json::{Map, json};
 
-    use super::{super::Members, *};
+    use super::{
+        super::{Members, main_image_of_release},
+        *,
+    };
 
     /// Parses `KIND NAME IMAGE KEY=VALUE…`. `follow` stands for a source with a range, and `helm`
     /// for the Helm release.
@@ -276,6 +311,42 @@ mod tests {
         let others: Vec<_> = others.iter().flat_map(|text| workload(text)).collect();
 
         assert_eq!(Members::find(&web[0], &others).find_staying(&[]).join(","), expected);
+    }
+
+    #[rstest]
+    #[case::at_the_limit(50, 0, None)]
+    #[case::one_more(51, 0, Some("till-1: 26, till-2: 25"))]
+    #[case::a_full_group(2, 49, Some("till-1: 2"))]
+    fn no_group_gets_more_members_than_it_may_have(
+        #[case] new: usize,
+        #[case] present: usize,
+        #[case] expected: Option<&str>,
+    ) {
+        let many = |count, rest: &str| -> Vec<_> {
+            (0..count).flat_map(|number| workload(&format!("Deployment w{number}{rest}"))).collect()
+        };
+        let members = many(new, "-new till:4.1.0");
+        let others = many(present, " till:4.1.0 follow group=till");
+
+        let groups = split_if_too_large("till", &Vec::from_iter(&members), &others);
+
+        let describe = |group: &NewGroup| format!("{}: {}", group.name, group.workloads.len());
+        let sizes = groups.map(|groups| Vec::from_iter(groups.iter().map(describe)).join(", "));
+        assert_eq!(sizes.as_deref(), expected);
+    }
+
+    #[rstest]
+    #[case::most_workloads(&["Deployment a cache:7.0.0", "CronJob b till:4.1.0", "Deployment c till:4.1.0"], "c")]
+    #[case::its_name(&["Deployment a cache:7.0.0", "Deployment b till.eu:4.1.0"], "b")]
+    #[case::a_database(&["StatefulSet a db:7.0.0", "Deployment b till:4.1.0"], "b")]
+    #[case::followed(&["Deployment a till.eu:7.0.0", "Deployment b till:4.1.0 follow"], "b")]
+    #[case::never_updated(&["DaemonSet a till.eu:7.0.0", "CronJob b till:4.1.0"], "b")]
+    fn the_name_of_a_release_stands_for_its_application(
+        #[case] all: &[&str],
+        #[case] expected: &str,
+    ) {
+        let uses: Vec<_> = all.iter().flat_map(|text| workload(&format!("{text} helm"))).collect();
+        assert_eq!(main_image_of_release(&uses).unwrap().name, expected);
     }
 
     #[test]

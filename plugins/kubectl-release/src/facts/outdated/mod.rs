@@ -6,7 +6,10 @@
 mod advice;
 mod finding;
 mod group;
+mod hook;
+mod job_template;
 mod keel;
+mod main_image;
 mod members;
 mod needs;
 mod pods;
@@ -16,8 +19,10 @@ mod usage;
 pub use self::{
     advice::Advice,
     finding::{Doubts, Finding, Status},
-    group::{GroupChoice, SharedGroup},
+    group::{GroupChoice, NewGroup, SharedGroup, split_if_too_large},
+    hook::{DELETE_POLICY, SkippedJob},
     keel::KeelPolicy,
+    main_image::{main_image, main_image_of_release},
     members::Members,
     needs::RegistryNeeds,
     pods::CheckedWorkloads,

@@ -26,7 +26,7 @@ use belay_engine::{
 const FIRST_BUILD_NUMBER: u64 = 100;
 
 /// What there is to find out about one image.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Question {
     pub image: ImageRef,
     pub(super) kind: TagStyle,
@@ -231,6 +231,24 @@ impl Question {
         let running = RunningImage { release_tag: None, image_tag: Some(self.tag()) };
         let context = SelectionContext::without_history(versions, running, &self.prefix, now);
         Some(select(settings, &SelectionContext { flaws: &facts.flaws(self.tag()), ..context }))
+    }
+
+    /// Names the tags that may be newer, although the operator would skip them. An image that is
+    /// known to be older is not among those.
+    pub(super) fn describe_unclear_tags(
+        &self,
+        settings: &TargetSettings,
+        facts: &RepositoryFacts,
+        now: Timestamp,
+    ) -> Option<String> {
+        let flaws = facts.flaws(self.tag());
+        let mut versions = facts.list(&TagFilter::new(settings, self.tag()))?.clone();
+        versions.items.retain(|item| !flaws.contains_key(item.tag.as_str()));
+
+        let running = RunningImage { release_tag: None, image_tag: Some(self.tag()) };
+        let context = SelectionContext::without_history(&versions, running, &self.prefix, now);
+        let selection = select(settings, &context);
+        selection.unclear_note.filter(|_| selection.obstacle.is_none())
     }
 }
 

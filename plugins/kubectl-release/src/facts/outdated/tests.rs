@@ -78,6 +78,8 @@ fn question(image: &str) -> Question {
 #[case::two_numbers_without_pods("2.6", "2.6 2.6.9", "", UpToDate, "2.6 2.6")]
 #[case::before_1_0("0.4.0", "0.4.1 0.5.0", "", Outdated, "0.4.1 0.5.0")]
 #[case::no_similar_tag("1.2.0", "latest", "", Unknown, "- -")]
+#[case::perhaps_a_build("1.2.0-0033", "1.2.0-0033 1.2.0-0066", "", Unknown, "- -")]
+#[case::only_an_old_image("1.2.0", "1.2.0 5.0.0?", "", UpToDate, "1.2.0 1.2.0")]
 #[case::builds("main-4f1c9a2-58", "main-0b3e8d1-59", "", Outdated, "- main-0b3e8d1-59")]
 #[case::a_commit("sha-4f1c9a2", "sha-0b3e8d1", "new", Unknown, "- -")]
 #[case::latest("latest", "9.0.0", "new", UpToDate, "- -")]
@@ -206,6 +208,12 @@ fn an_advised_range_lets_the_next_two_releases_deploy(
 )]
 #[case::no_patches("7.4", "7.3.1", "oci://r.example/web ^7", "do not bring patches")]
 #[case::a_higher_major("1.2.0", "3.0.0", "oci://r.example/web ^1", "leaves out 3.0.0")]
+#[case::perhaps_a_build(
+    "1.2.0-0033",
+    "1.2.0-0066",
+    "oci://r.example/web ^1",
+    "1.2.0-0066 is skipped"
+)]
 #[case::perhaps_a_year("26.1.0", "", "oci://r.example/web ^26", "If 26 is a year")]
 #[case::commit("4f1c9a2", "", "manual oci://r.example/web", "")]
 #[case::retired_variant("2.6.0-alpine3.17", "2.9.0-alpine3.22", "", "2.9.0-alpine3.22")]

@@ -24,7 +24,7 @@ use crate::facts::{
 };
 
 /// One image of one workload.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ImageUse {
     pub kind: WorkloadKind,
     pub namespace: String,
@@ -43,7 +43,7 @@ pub struct ImageUse {
 }
 
 /// What the steps with which Belay starts to follow a workload depend on.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Setup {
     /// The name that its target has, or will have.
     pub target: String,
@@ -158,6 +158,16 @@ impl ImageUse {
 
     pub fn group(&self) -> Option<&str> {
         self.setup.setting(AnnotationKey::Group)
+    }
+
+    pub fn is_same_workload(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.namespace == other.namespace && self.name == other.name
+    }
+
+    /// Whether both have the same image repository, whatever their tags.
+    pub fn has_repository_of(&self, other: &Self) -> bool {
+        let (Some(own), Some(other)) = (&self.question, &other.question) else { return false };
+        own.image.repository() == other.image.repository()
     }
 
     /// Whether both belong to one Helm release, and are in one namespace.

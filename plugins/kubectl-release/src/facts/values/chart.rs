@@ -34,6 +34,7 @@ pub struct Chart {
     pub values: Value,
     /// The outermost lists among those that may hold an image.
     pub lists: BTreeSet<Key>,
+    pub version: String,
     pub app_version: String,
     /// The main chart's templates. Helm does not store those of subcharts.
     pub templates: Templates,
@@ -116,7 +117,7 @@ pub fn containers(record: &Record) -> Vec<ChartContainer> {
 
 /// The containers of a revision's hooks. Helm 4 stores hooks as the post-renderer has left them, so
 /// an image may be one that a workload ran, and not the chart's.
-pub(super) fn hook_containers(chart: &Chart, namespace: &str) -> Vec<ChartContainer> {
+pub fn hook_containers(chart: &Chart, namespace: &str) -> Vec<ChartContainer> {
     let mut containers = Vec::new();
     for hook in &chart.hooks {
         for object in readable_objects(&hook.manifest) {
@@ -224,6 +225,7 @@ impl From<StoredRelease> for Chart {
             supplied,
             values,
             lists: leaves.iter().filter_map(Key::enclosing_list).collect(),
+            version: release.chart.metadata["version"].as_str().unwrap_or_default().to_owned(),
             app_version: app_version.to_owned(),
             templates: Templates::new(files.collect()),
             hooks: release.hooks.unwrap_or_default(),
@@ -232,7 +234,7 @@ impl From<StoredRelease> for Chart {
 }
 
 /// Whether a key has one of the words by which the search recognises an image or its version.
-fn may_be_about_image(key: &Key) -> bool {
+pub(super) fn may_be_about_image(key: &Key) -> bool {
     let text = key.to_string().to_lowercase();
     let words = ["image", "repo", "tag", "version", "digest", "sha"];
     words.iter().any(|word| text.contains(word))

@@ -9,13 +9,29 @@ use belay_engine::image::ImageRef;
 use serde_json::Value;
 
 use super::{
-    chart::{Chart, ChartContainer, subcharts},
+    chart::{Chart, ChartContainer, may_be_about_image, subcharts},
     healthy::HealthyVersion,
     key::Key,
     search::{Certainty, Search},
-    slot::{Setting, Slot},
+    slot::{Affixes, Setting, Slot},
 };
 use crate::facts::helm::chart::ContainerId;
+
+/// A key that gives workloads their pod annotations, such as `worker.podAnnotations`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PodAnnotationsKey {
+    pub key: Key,
+    /// Whether it reaches more than one workload.
+    pub is_shared: bool,
+}
+
+/// What becomes of a tag that the chart renders without any value of the user's.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DefaultTag {
+    /// It goes on rising with the chart's version.
+    Leave,
+    Write,
+}
 
 /// One revision of a chart, with its containers.
 pub struct KeyLookup<'a> {
@@ -40,6 +56,21 @@ impl<'a> KeyLookup<'a> {
         images: &[(ContainerId<'_>, &str)],
         is_fixed_tag: bool,
     ) -> Option<Vec<Setting>> {
+        self.find_values(images, is_fixed_tag, DefaultTag::Leave)
+    }
+
+    /// Like [`Self::values_for`], but a later version of the chart renders these tags too.
+    pub fn values_to_keep(&self, images: &[(ContainerId<'_>, &str)]) -> Option<Vec<Setting>> {
+        let is_fixed_tag = false;
+        self.find_values(images, is_fixed_tag, DefaultTag::Write)
+    }
+
+    fn find_values(
+        &self,
+        images: &[(ContainerId<'_>, &str)],
+        is_fixed_tag: bool,
+        default_tag: DefaultTag,
+    ) -> Option<Vec<Setting>> {
         let mut values = BTreeMap::new();
         let mut searched = BTreeSet::new();
         for &(id, image) in images {
@@ -53,8 +84,9 @@ impl<'a> KeyLookup<'a> {
 
             let version = HealthyVersion { image: image.parse().ok()?, is_fixed_tag };
             for slot in self.sure_slots(container, rendered)? {
-                // A tag that is left to the chart should go on rising with the chart's version.
-                if *rendered == version.image && slot.key.text_in(&self.chart.supplied).is_empty() {
+                let is_default =
+                    *rendered == version.image && slot.key.text_in(&self.chart.supplied).is_empty();
+                if is_default && default_tag == DefaultTag::Leave {
                     continue;
                 }
                 for setting in slot.settings(&version, &Value::Null, &self.chart.values).ok()? {
@@ -69,14 +101,61 @@ impl<'a> KeyLookup<'a> {
         Some(values.into_iter().map(|(key, value)| Setting { key, value }).collect())
     }
 
-    /// Returns the key that gives each container's workload its pod annotations, such as
-    /// `worker.podAnnotations`, if its template shows that.
-    pub fn pod_annotations_keys(&self, ids: &[ContainerId<'_>]) -> Vec<Option<Key>> {
+    /// Whether the container's tag is the version of its chart, and no value of the user's has that.
+    pub fn has_tag_of_chart(&self, id: ContainerId<'_>) -> bool {
+        let Some(container) = self.containers.get(&id) else { return false };
+        let Some(tag) = container.rendered.as_ref().and_then(ImageRef::tag) else { return false };
+        let versions = if container.is_in_subchart() {
+            Vec::from_iter(&container.version_label)
+        } else {
+            vec![&self.chart.app_version, &self.chart.version]
+        };
+
+        let supplied = &self.chart.supplied;
+        let mut keys = Key::default().leaves(supplied);
+        keys.retain(may_be_about_image);
+        versions.into_iter().map(|version| version.trim_start_matches('v')).any(|version| {
+            !version.is_empty()
+                && Affixes::between(version, tag).is_some()
+                && !keys.iter().any(|key| key.text_in(supplied).contains(version))
+        })
+    }
+
+    /// Returns the key that gives each container's workload its pod annotations, if its template
+    /// shows that. A key that also reaches any other workload than these does not count.
+    pub fn pod_annotations_keys(&self, ids: &[ContainerId<'_>]) -> Vec<Option<PodAnnotationsKey>> {
         let mut by_template = BTreeMap::new();
+        let mut reached = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut has_subchart = false;
+        // Belay reads no annotations of a Job or a Pod.
+        for container in
+            self.containers.values().filter(|found| !["Job", "Pod"].contains(&&*found.kind))
+        {
+            if container.is_in_subchart() {
+                has_subchart = true;
+                continue;
+            }
+            let find = || self.chart.templates.pod_annotations_keys(&container.template);
+            for key in by_template.entry(&container.template).or_insert_with(find).iter().flatten()
+            {
+                reached
+                    .entry(key.clone())
+                    .or_default()
+                    .insert((&*container.kind, &*container.workload));
+            }
+        }
+
+        let wanted: BTreeSet<_> = ids.iter().map(|id| (id.kind, id.workload)).collect();
+        reached.retain(|key, workloads| {
+            let may_reach_subchart = has_subchart && key.is_global();
+            workloads.is_subset(&wanted) && !may_reach_subchart
+        });
+
         let keys = ids.iter().map(|id| {
             let container = self.containers.get(id).filter(|found| !found.is_in_subchart())?;
-            let find = || self.chart.templates.pod_annotations_key(&container.template);
-            by_template.entry(container.template.clone()).or_insert_with(find).clone()
+            let keys = by_template.get(&container.template).filter(|keys| keys.len() == 1)?;
+            let key = keys.first()?.clone()?;
+            Some(PodAnnotationsKey { is_shared: reached.get(&key)?.len() > 1, key })
         });
         keys.collect()
     }

@@ -24,7 +24,11 @@ mod templates;
 mod wanted;
 
 pub use self::{
-    choice::NamedKey, file::ValuesFile, installation::Installation, key::Key, lookup::KeyLookup,
+    choice::NamedKey,
+    file::ValuesFile,
+    installation::Installation,
+    key::Key,
+    lookup::{KeyLookup, PodAnnotationsKey},
     slot::Setting,
 };
 use self::{slot::WantedValue, wanted::WantedValues};

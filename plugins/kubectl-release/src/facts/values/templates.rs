@@ -88,13 +88,18 @@ impl Templates {
         self.named_keys.range(key..).next().is_some_and(|named| named.is_within(key))
     }
 
-    /// The key from which the template at `path` takes pod annotations, if it has exactly one.
-    pub fn pod_annotations_key(&self, path: &str) -> Option<Key> {
-        let lines = self.with_called_templates(self.files.get(path)?.lines().collect()).lines;
+    /// The text of the template at `path`.
+    pub fn text(&self, path: &str) -> Option<&str> {
+        self.files.get(path).map(String::as_str)
+    }
+
+    /// The keys from which the template at `path` takes pod annotations. `None` stands for a key
+    /// that it reads through a variable or a dot.
+    pub fn pod_annotations_keys(&self, path: &str) -> BTreeSet<Option<Key>> {
+        let lines = self.text(path).unwrap_or_default().lines().collect();
+        let lines = self.with_called_templates(lines).lines;
         let named = lines.into_iter().flat_map(actions).flat_map(|action| words(action.code));
-        let mut keys: BTreeSet<_> =
-            named.filter(|word| word.ends_with(".podAnnotations")).map(key_of).collect();
-        if keys.len() == 1 { keys.pop_first()? } else { None }
+        named.filter(|word| word.ends_with(".podAnnotations")).map(key_of).collect()
     }
 
     /// Whether a template writes `sha256:` itself, directly before this value.

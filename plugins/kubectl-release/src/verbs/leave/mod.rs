@@ -1,18 +1,16 @@
 //! `leave`: hands the image back to Helm without a rollout.
 
+mod leftovers;
 mod patch;
+mod plan;
 
 use std::collections::BTreeSet;
 
 use belay_api::{NextStep, annotations::AnnotationKey};
-use belay_engine::{
-    advice::Suggestion, annotations::is_helm, history::has_ended, plan::command_to_end_pause,
-};
-use belay_ownership::{FieldPath, Ownership};
 use clap::Args;
 use kube::{ResourceExt as _, api::DynamicObject};
 
-use self::patch::{annotation_keys, build_patch};
+use self::{leftovers::Freezes, patch::build_patch};
 use super::{
     change::{print_error, print_result},
     plan::{Prompt, confirm_on_terminal},
@@ -22,12 +20,9 @@ use crate::{
     Error, Exit, Session,
     cli::change::{ChangeArgs, DryRun},
     error::ErrorClass,
-    facts::{
-        helm::{Forecast, HelmRelease},
-        plan::followed_containers,
-    },
-    print::plan::{Plan, Row, row},
-    read::SnapshotParts,
+    facts::snapshot::{ListedTarget, prefix_of},
+    print::plan::row,
+    read::{SnapshotParts, fleet::Depth},
 };
 
 const REFUSAL: &str = "refusing to leave without confirmation; pass --yes";
@@ -40,10 +35,13 @@ pub struct LeaveArgs {
     /// Names of the targets
     #[arg(value_name = "NAME", required_unless_present = "all", conflicts_with = "all")]
     pub names: Vec<String>,
+    /// Hand back whole groups. Each NAME is then a group, or one of its members
+    #[arg(long, conflicts_with = "all")]
+    pub group: bool,
     /// Hand back all targets in the namespace
     #[arg(long)]
     pub all: bool,
-    /// With --all, hand back the targets of all namespaces
+    /// With --all, hand back the targets of all namespaces, and end their freezes
     #[arg(short = 'A', long, requires = "all")]
     pub all_namespaces: bool,
     /// Skip the confirmation
@@ -54,14 +52,25 @@ pub struct LeaveArgs {
 }
 
 pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let targets = read_targets(args, session).await?;
-    if targets.is_empty() {
+    let cluster = session.cluster()?;
+    let targets = match read_targets(args, session).await {
+        Ok(targets) => targets,
+        Err(error) => return Err(leftovers::name_policies(error, &cluster).await),
+    };
+
+    let mut freezes = Freezes::default();
+    if args.all_namespaces {
+        freezes = Freezes::read(&targets, &cluster, session).await?;
+    }
+    if targets.is_empty() && freezes.is_empty() {
         session.out.print_note("No targets found.")?;
         return Ok(Exit::Done);
     }
 
     let notes = notes_on_members_that_stay(&targets, &args.names);
-    let mut lines: Vec<_> = targets.iter().flat_map(|target| build_plan(target).lines()).collect();
+    let mut plan = plan::build(&targets, &cluster);
+    plan.rows.extend(freezes.row());
+    let mut lines = plan.lines();
     lines.extend(notes.iter().map(|(label, text)| row(label, text).line()));
     if !confirm_on_terminal(lines, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
         return Ok(Exit::Done);
@@ -77,6 +86,10 @@ pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<E
             Err(error) => exit = print_error(&error, session)?,
         }
     }
+    // A freeze must go on holding a target that could not leave.
+    if exit == Exit::Done {
+        exit = freezes.end(&cluster, &args.change, session).await?;
+    }
     session.out.print_notes(notes.iter().map(|(label, text)| format!("{label}: {text}")))?;
     Ok(exit)
 }
@@ -84,6 +97,12 @@ pub(crate) async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<E
 async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec<Target>, Error> {
     let cluster = session.cluster()?;
     let mut targets = Vec::new();
+    if args.group {
+        for name in find_members(&args.names, session).await? {
+            targets.push(read_target(&name, &cluster.namespace, session).await?);
+        }
+        return Ok(targets);
+    }
     if !args.all {
         for name in BTreeSet::from_iter(&args.names) {
             let parts = SnapshotParts { group: true, ..parts() };
@@ -98,6 +117,43 @@ async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec
         targets.push(read_target(&listed.name_any(), &namespace, session).await?);
     }
     Ok(targets)
+}
+
+/// Names the targets of these groups. A name that no group has stands for the group of that target.
+async fn find_members(
+    names: &[String],
+    session: &mut Session<'_>,
+) -> Result<BTreeSet<String>, Error> {
+    let cluster = session.cluster()?;
+    let namespace = &cluster.namespace;
+    let prefix = session.global.annotation_prefix.as_ref();
+    let selector = None;
+    let fleet = cluster.read_fleet(Some(namespace), selector, Depth::Workload, prefix).await?;
+
+    let mut groups = Vec::new();
+    for ListedTarget { target, live, .. } in &fleet.targets {
+        let name = target.value.name_any();
+        if let Some(why) = live.unknown_reason().filter(|why| why.should_report()) {
+            return Err(Error::other(format!("read the group of {name}: {}", why.describe())));
+        }
+        let prefix = prefix_of(&target.value, prefix);
+        let live = live.value().and_then(Option::as_ref);
+        groups.push((name, live.and_then(|live| live.annotation(&prefix, AnnotationKey::Group))));
+    }
+
+    let mut members = BTreeSet::new();
+    for name in names {
+        let by_group = groups.iter().find(|(_, group)| *group == Some(name));
+        let Some((target, wanted)) = by_group.or(groups.iter().find(|(target, _)| target == name))
+        else {
+            let message = format!("found no group or target {name} in namespace {namespace}");
+            return Err(Error::not_found(message).with_hint(cluster.kubectl("release status")));
+        };
+
+        let others = groups.iter().filter(|(_, group)| group.is_some() && group == wanted);
+        members.extend(others.map(|(member, _)| member).chain([target]).cloned());
+    }
+    Ok(members)
 }
 
 async fn read_target(
@@ -142,94 +198,6 @@ fn notes_on_members_that_stay(targets: &[Target], names: &[String]) -> Vec<(&'st
         notes.push(("hint", format!("to take them too: {}", cluster.flags.kubectl(leave))));
     }
     notes
-}
-
-/// Describes what `leave` will do.
-fn build_plan(target: &Target) -> Plan {
-    let keys = annotation_keys(&target.live, &target.prefix);
-    let mut rows = Vec::new();
-    let containers = followed_containers(&target.snapshot, &target.live, &target.prefix);
-    for container in &containers {
-        let text = format!("{}  stays {}", container.name, container.image);
-        rows.push(row("container", text));
-    }
-    rows.push(row("pods", "no rollout: the pod template is not touched"));
-    rows.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
-    rows.push(row("", format!("the entry of {} in managedFields", target.live.operator_manager)));
-
-    let ownership = Ownership::decode(target.workload.managed_fields());
-    let repo = target.prefix.key(AnnotationKey::Repo);
-    let owners = ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners;
-    if owners.iter().any(|owner| is_helm(owner.entry.manager())) {
-        let text = format!(
-            "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
-             back"
-        );
-        rows.push(row("warning", text));
-    }
-    rows.extend(row_about_migration(target));
-    if !target.snapshot.rollbacks.values().all(has_ended) {
-        rows.push(row("warning", "a Rollback is under way and will not be finished"));
-    }
-    rows.extend(rows_about_pause(target).into_iter().flatten());
-
-    // Several containers often have the same forecast, which is then printed once.
-    let forecasts = forecast_upgrades(target);
-    let mut helm_lines: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
-    helm_lines.dedup();
-    for line in helm_lines {
-        rows.push(row("helm, then", line));
-    }
-    if let Some(forecast) = forecasts.iter().find(|forecast| !forecast.is_kept_by_plain_helm()) {
-        let text = format!(
-            "set the chart's image to {} first, so that Helm keeps it",
-            forecast.live_image
-        );
-        rows.push(row("hint", text));
-    }
-    target.plan("Leave", rows)
-}
-
-/// With `before`, the chart's own hook runs only at an install. So nothing would migrate any more.
-fn row_about_migration(target: &Target) -> Option<Row> {
-    let template = target.migration_template()?;
-    let text = format!(
-        "Belay no longer runs the migration {template} for it, and a hook that runs only at an \
-         install does not migrate: make that hook run at each upgrade too, with pre-upgrade"
-    );
-    Some(row("warning", text))
-}
-
-/// Where the operator may not write, it cannot end its pause, and no status shows that afterwards.
-fn rows_about_pause(target: &Target) -> Option<[Row; 2]> {
-    target.why_read_only()?;
-    let pause = target.snapshot.status()?.pause.as_ref()?;
-    let command = command_to_end_pause(pause, &target.snapshot.namespace, &target.prefix)?;
-
-    let warning = format!("the ScaledObject {} stays paused, until you run:", pause.scaled_object);
-    Some([row("warning", warning), row("", target.command(Suggestion::Kubectl(command)))])
-}
-
-/// Forecasts the next `helm upgrade` after Belay has left.
-fn forecast_upgrades(target: &Target) -> Vec<Forecast> {
-    // Predict it for the workload as it will be: without Belay's annotations, and without the
-    // operator among the owners.
-    let mut live = target.live.clone();
-    for key in annotation_keys(&target.live, &target.prefix) {
-        live.annotations.remove(&key);
-    }
-    let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
-
-    let mut forecasts = Vec::new();
-    for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
-        let mut owners = container.owners.clone();
-        owners.retain(|owner| owner.manager() != target.live.operator_manager);
-        let image = &container.image;
-        let forecast =
-            Forecast::assuming(&helm_release, &live, container, image, &owners, &target.prefix);
-        forecasts.extend(forecast);
-    }
-    forecasts
 }
 
 /// Sends the patch. If the workload has changed since it was read, this builds a new patch.

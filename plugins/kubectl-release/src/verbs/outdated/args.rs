@@ -33,7 +33,7 @@ Private registries get your Docker login, or else the pods' pull secrets if you 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct OutdatedArgs {
-    /// A workload, as NAME or KIND/NAME
+    /// A workload, as NAME or KIND/NAME, or a Helm release
     #[arg(value_name = "WORKLOAD", id = "workload", conflicts_with_all = ["all_namespaces", "selector"])]
     pub name: Option<String>,
     /// List all namespaces
@@ -129,6 +129,13 @@ impl OutdatedArgs {
         } else {
             cluster.kubectl(words.join(" "))
         }
+    }
+
+    /// This command for another workload of the namespace.
+    pub(super) fn command_for(&self, workload: &str, cluster: &Cluster) -> String {
+        let mut words = vec![format!("release outdated {workload}")];
+        words.extend(self.registry_options());
+        cluster.kubectl(words.join(" "))
     }
 
     /// The options that another `outdated` needs to reach the same registries.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote, target::Note};
 
 use crate::{
-    Console, Error, Exit,
+    Console, Error,
     connect::Cluster,
     facts::{
         helm::k3s,
@@ -29,7 +29,7 @@ pub(super) async fn run(
     cluster: &Cluster,
     deadline: Deadline,
     out: &mut Console,
-) -> Result<Exit, Error> {
+) -> Result<(), Error> {
     let workload = used.workload();
     let failure = Error::other(format!("Belay does not update {workload}"));
     check_settings(used, prefix, cluster, failure.clone())?;
@@ -65,7 +65,7 @@ pub(super) async fn run(
 
     let status = cluster.kubectl(format!("release status {target}"));
     out.print_line(format!("Belay follows {workload}. See `{status}`"))?;
-    Ok(Exit::Done)
+    Ok(())
 }
 
 pub(super) fn followed_under_k3s(used: &ImageUse, cluster: &Cluster) -> Error {

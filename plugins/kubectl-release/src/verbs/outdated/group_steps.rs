@@ -1,11 +1,12 @@
 //! What the steps say about the group.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_engine::group::Group;
 
 use super::{notes::name_some, step::Step};
 use crate::{
     connect::Cluster,
-    facts::outdated::{GroupChoice, ImageUse, SharedGroup},
+    facts::outdated::{GroupChoice, ImageUse, NewGroup, SharedGroup},
 };
 
 /// The sentences for the introduction of the steps.
@@ -49,6 +50,48 @@ pub(super) fn explain(choice: &GroupChoice<'_>) -> Vec<String> {
         );
     }
     sentences
+}
+
+/// The introduction and the steps for members that are too many for one group. `command` gives the
+/// command that prints the steps for a workload.
+pub(super) fn split(
+    groups: &[NewGroup],
+    members: &[&ImageUse],
+    command: impl Fn(&str) -> String,
+    prefix: &AnnotationPrefix,
+    cluster: &Cluster,
+) -> (String, Vec<Step>) {
+    let key = prefix.key(AnnotationKey::Group);
+    let problem = format!(
+        "More workloads run this image and tag than the {} that a group can have.",
+        Group::MAX_MEMBERS
+    );
+    if groups.is_empty() {
+        return (
+            format!("{problem} Give some of them another {key}, and run this command again."),
+            Vec::new(),
+        );
+    }
+
+    let annotate = groups.iter().map(|NewGroup { name, workloads }| {
+        cluster.kubectl(format!("annotate {} {key}={}", workloads.join(" "), quote(name)))
+    });
+    let in_old_group = members.iter().find(|member| member.group().is_some());
+    let first_members = groups.iter().filter_map(|group| group.workloads.first().cloned());
+    let first_members = first_members.chain(in_old_group.map(|member| member.workload()));
+
+    let steps = vec![
+        Step::new(
+            "Divide them. Each group then gets its versions and goes back by itself, and does not \
+             wait for the migration of another:",
+            annotate,
+        ),
+        Step::new(
+            "Print the steps for one group, and follow them before you go on to the next:",
+            first_members.map(|workload| command(&workload)),
+        ),
+    ];
+    (problem, steps)
 }
 
 /// Gives the group to a workload that has none. That comes first, because a CronJob alone would

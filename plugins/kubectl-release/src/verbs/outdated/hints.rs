@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use belay_api::shell::quote;
 use belay_registry::support::egress::Proxy;
 
-use super::{OutdatedArgs, report::Row};
+use super::{OutdatedArgs, notes::name_some, report::Row};
 use crate::{
     connect::Cluster,
-    facts::outdated::{Status, Support},
+    facts::outdated::{ImageUse, Status, Support, main_image},
     read::registries::Obstacle,
 };
 
@@ -93,6 +93,25 @@ fn describe(obstacle: &Obstacle, proxy: Option<&Proxy>) -> Option<String> {
              credentials. Allowing it would let every registry send requests there"
         ),
     })
+}
+
+/// The steps for a Helm release are for its `main` image, so this names the workloads of the others.
+pub(super) fn on_other_images(
+    main: &ImageUse,
+    uses: &[ImageUse],
+    args: &OutdatedArgs,
+    cluster: &Cluster,
+) -> Option<String> {
+    let others = uses.chunk_by(ImageUse::is_same_workload).filter_map(main_image);
+    let others =
+        others.filter(|used| !used.has_repository_of(main) && !used.is_same_workload(main));
+    let workloads: Vec<_> = others.map(ImageUse::workload).collect();
+
+    let command = args.command_for(workloads.first()?, cluster);
+    Some(format!(
+        "note: the release runs another image in {}. For its steps, run `{command}`",
+        name_some(&workloads)
+    ))
 }
 
 /// Suggests a workload to start with, from the person's own namespace. The others may hold the

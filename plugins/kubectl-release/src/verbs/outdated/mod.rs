@@ -6,8 +6,11 @@ mod first_steps;
 mod group_steps;
 mod hints;
 mod hook_step;
+mod named;
 mod notes;
+mod offers;
 mod operator_steps;
+mod pause_step;
 mod report;
 mod step;
 mod steps;
@@ -15,11 +18,11 @@ mod terminal;
 mod values_step;
 
 pub use self::args::OutdatedArgs;
-use self::{args::read_proxy, report::Row, steps::Steps};
+use self::{args::read_proxy, named::Named, report::Row, steps::Steps};
 use crate::{
     Console, Error, Exit, Session,
     connect::Cluster,
-    facts::outdated::ImageUse,
+    facts::outdated::{ImageUse, Members},
     read::registries::{Deadline, DockerConfig, Registries},
 };
 
@@ -38,14 +41,17 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     let (mut uses, refusals) =
         cluster.list_images(namespace, args.selector.as_deref(), &prefix).await?;
     out.print_notes(refusals.iter().map(|error| format!("warning: {}", error.message)))?;
-    let mut others = Vec::new();
-    if let Some(name) = &args.name {
-        others = keep_named(&mut uses, name, &cluster)?;
-    }
+    let named =
+        args.name.as_ref().map(|name| named::keep(&mut uses, name, &cluster)).transpose()?;
     if args.check
-        && let Some(used) = main_image(&uses)
+        && let Some(Named { main, others, is_release }) = &named
     {
-        return Box::pin(check::run(used, &prefix, &cluster, deadline, out)).await;
+        let Members { all, left_behind, .. } = Members::find(main, others);
+        let checked = if *is_release { [all, left_behind].concat() } else { vec![main] };
+        for used in checked {
+            Box::pin(check::run(used, &prefix, &cluster, deadline, out)).await?;
+        }
+        return Ok(Exit::Done);
     }
     cluster.add_pod_digests(&mut uses, deadline).await;
 
@@ -78,21 +84,13 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         .collect();
     let is_table = args.output.machine_format().is_none();
     let mut steps = None;
-    if is_table
-        && args.name.is_some()
-        && let Some(used) = main_image(&uses)
-    {
-        // The selector may have hidden the workloads with which it belongs in a group.
-        if args.selector.is_some() {
-            (others, _) = cluster.list_images(Some(&used.namespace), None, &prefix).await?;
-            others.retain(|other| other.workload() != used.workload());
-        }
+    if is_table && let Some(Named { main: used, others, .. }) = &named {
         let advice = answers.advice(used, now);
-        let steps = steps.insert(Steps::new(used, &others, advice, &prefix, &cluster));
+        let steps = steps.insert(Steps::new(used, others, advice, &prefix, &cluster));
         if steps.may_exist() {
             let (needs, obstacle) = Box::pin(registries.find_needs(&cluster, used, &uses)).await;
             answers.obstacles.extend(obstacle);
-            Box::pin(steps.fit_to_cluster(&needs, proxy.is_some())).await;
+            Box::pin(steps.fit_to_cluster(&needs, proxy.is_some(), deadline)).await;
         }
     }
 
@@ -107,14 +105,13 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         out.print_notes(hints::on_next_command(&rows, args, &cluster))?;
         print_summary(&rows, &unchecked_pods, args, out)?;
     } else if let Some(steps) = steps {
-        steps.print(out)?;
+        let main = named.iter().map(|named| &named.main);
+        out.print_notes(
+            main.filter_map(|main| hints::on_other_images(main, &uses, args, &cluster)),
+        )?;
+        steps.print(args, out)?;
     }
     Ok(Exit::Done)
-}
-
-/// Of one workload's images, the one that Belay follows, or else the first.
-fn main_image(uses: &[ImageUse]) -> Option<&ImageUse> {
-    uses.iter().find(|used| used.support.is_set_up()).or(uses.first())
 }
 
 async fn find_unchecked_pods(
@@ -166,36 +163,5 @@ fn print_summary(
         Ok(out.print_line(summary)?)
     } else {
         Ok(out.print_note(summary)?)
-    }
-}
-
-/// Keeps the images of the workload that `NAME` or `KIND/NAME` names, and returns the others.
-fn keep_named(
-    uses: &mut Vec<ImageUse>,
-    name: &str,
-    cluster: &Cluster,
-) -> Result<Vec<ImageUse>, Error> {
-    let (kind, bare_name) = name.split_once('/').unwrap_or(("", name));
-    let kind = kind.split('.').next().unwrap_or_default().to_lowercase();
-    let kind = match kind.as_str() {
-        "sts" => "statefulset",
-        "ds" => "daemonset",
-        "cj" => "cronjob",
-        other => other,
-    };
-    let is_named = |used: &ImageUse| used.name == bare_name && used.kind.plural().starts_with(kind);
-    let others = uses.extract_if(.., |used| !is_named(used)).collect();
-
-    let Some(first) = uses.first() else {
-        let message = format!("found no workload {name} in namespace {}", cluster.namespace);
-        return Err(Error::not_found(message).with_hint(cluster.kubectl("release outdated")));
-    };
-    match uses.iter().find(|other| other.kind != first.kind) {
-        Some(other) => Err(Error::usage(format!(
-            "several workloads are called {name}; name {} or {}",
-            first.workload(),
-            other.workload()
-        ))),
-        None => Ok(others),
     }
 }

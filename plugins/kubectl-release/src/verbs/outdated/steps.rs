@@ -6,18 +6,23 @@ use belay_engine::annotations::AGREED_SETTINGS;
 use belay_render_rules::chart::ChartWorkload;
 
 use super::{
-    check, first_steps, group_steps,
+    OutdatedArgs, check, first_steps, group_steps,
     hook_step::{self, HookChoice},
+    offers,
     operator_steps::OperatorSteps,
+    pause_step::Pauses,
     step::{Step, name_all},
-    values_step::ChartKeys,
+    values_step::{Annotations, ChartKeys, name_scaled_object},
 };
 use crate::{
     Console, Error,
     connect::Cluster,
     facts::{
         helm::{command::upgrade_with_belay, k3s, review::chart_workloads},
-        outdated::{Advice, GroupChoice, ImageUse, Members, RegistryNeeds, SharedGroup, Support},
+        outdated::{
+            Advice, GroupChoice, ImageUse, Members, NewGroup, RegistryNeeds, SharedGroup,
+            SkippedJob, Support, split_if_too_large,
+        },
         setup::applied::pipe_through_belay,
         values::{
             KeyLookup,
@@ -25,7 +30,7 @@ use crate::{
         },
     },
     print::Line,
-    read::operator_access::OperatorAccess,
+    read::{operator_access::OperatorAccess, registries::Deadline},
 };
 
 /// The settings that say which versions a workload follows.
@@ -42,6 +47,10 @@ const SOURCE_KEYS: [AnnotationKey; 7] = [
 const PROXY_REMARK: &str = "This command uses a proxy. If the cluster needs one too, set proxy.url \
     and registry.allow in Belay's values. Otherwise, a registry with a private address needs \
     allowHosts.";
+
+const CHART_VERSION_REMARK: &str = "The tag comes from the chart's own version. Such a chart is \
+    better left to Renovate, which updates the chart and its image together. If you follow these \
+    steps all the same, a new version of the chart no longer changes the image.";
 
 #[expect(clippy::struct_excessive_bools, reason = "these facts are independent")]
 pub(super) struct Steps<'a> {
@@ -68,6 +77,13 @@ pub(super) struct Steps<'a> {
     needs_upgrade: bool,
     /// The choices for a hook that Belay's updates would skip.
     for_hook: Option<Step>,
+    pauses: Pauses,
+    /// The groups that the members must form first, if they are too many for one.
+    new_groups: Option<Vec<NewGroup>>,
+    /// Whether the chart gives the workload its own version as the tag.
+    has_tag_of_chart: bool,
+    /// The optional settings to consider.
+    offers: Vec<String>,
 }
 
 impl<'a> Steps<'a> {
@@ -110,6 +126,12 @@ impl<'a> Steps<'a> {
             Some(GroupChoice::Own { .. } | GroupChoice::Together(_)) | None => {}
         }
 
+        let mut group = members.all.clone();
+        group.extend(shared_group.as_ref().map(|shared| shared.member));
+        let name =
+            advice.setting(AnnotationKey::Group).filter(|_| used.support != Support::Followed);
+        let new_groups = name.and_then(|name| split_if_too_large(name, &group, others));
+
         let keys = ChartKeys::unknown(&members.all);
         Self {
             used,
@@ -126,6 +148,10 @@ impl<'a> Steps<'a> {
             additions: Vec::new(),
             needs_upgrade: false,
             for_hook: None,
+            pauses: Pauses::default(),
+            new_groups,
+            has_tag_of_chart: false,
+            offers: Vec::new(),
         }
     }
 
@@ -134,7 +160,12 @@ impl<'a> Steps<'a> {
     }
 
     /// Reads the operator's settings and the Helm release. The steps say what could not be read.
-    pub(super) async fn fit_to_cluster(&mut self, needs: &RegistryNeeds, has_proxy: bool) {
+    pub(super) async fn fit_to_cluster(
+        &mut self,
+        needs: &RegistryNeeds,
+        has_proxy: bool,
+        deadline: Deadline,
+    ) {
         let Self { used, prefix, cluster, .. } = *self;
         self.are_needs_known = needs.is_complete;
 
@@ -154,17 +185,19 @@ impl<'a> Steps<'a> {
             let secrets = name_all(needs.pull_secrets.clone());
             remarks.push(format!("The operator asks the registry with the pull secret {secrets}."));
         }
-        // No step depends on this, so an error needs no word.
-        for (name, member) in cluster.find_scaled_objects(members).await.unwrap_or_default() {
-            remarks.push(format!(
-                "While {} gets a new version, Belay pauses its ScaledObject {name}.",
-                member.workload()
-            ));
-        }
+        self.pauses = Pauses::new(cluster.find_scaled_objects(members).await, prefix);
+        remarks.extend(self.pauses.remark.clone());
 
         let operator = access.as_ref().and_then(OperatorAccess::operator);
         if has_proxy && !operator.is_some_and(|operator| operator.has_option("proxy")) {
             remarks.push(PROXY_REMARK.to_owned());
+        }
+
+        if used.support != Support::Followed {
+            // Many people may read only their own namespace, and no step depends on the others.
+            let namespaces = deadline.limit(cluster.find_other_namespaces(used, prefix)).await;
+            let namespaces = namespaces.ok().and_then(Result::ok).unwrap_or_default();
+            self.offers = offers::list(members, &self.advice, operator, &namespaces, prefix);
         }
     }
 
@@ -189,13 +222,17 @@ impl<'a> Steps<'a> {
         };
         let containers = chart::containers(&record);
         let members = &self.members.all;
-        self.keys = ChartKeys::find(members, &KeyLookup::new(&chart, &containers));
+        let lookup = KeyLookup::new(&chart, &containers);
+        self.keys = ChartKeys::find(members, &lookup);
+        self.has_tag_of_chart = !is_followed && lookup.has_tag_of_chart(used.container_id());
 
         let mut group = members.clone();
         group.extend(self.shared_group.as_ref().map(|shared| shared.member));
         let in_chart = chart_workloads(&record, &[], prefix);
+        let describe =
+            |jobs: &[&ChartWorkload]| SkippedJob::find_all(jobs, &record, &chart, &containers);
         if let Some(HookChoice { step, migration }) =
-            hook_step::find(&group, &self.advice, &in_chart, prefix)
+            hook_step::find(&group, &self.advice, &in_chart, describe, prefix)
         {
             self.for_hook = Some(step);
             self.additions.push((AnnotationKey::Before, migration));
@@ -223,7 +260,7 @@ impl<'a> Steps<'a> {
         ));
     }
 
-    pub(super) fn print(&self, out: &mut Console) -> Result<(), Error> {
+    pub(super) fn print(&self, args: &OutdatedArgs, out: &mut Console) -> Result<(), Error> {
         if self.is_from_k3s && self.used.support == Support::Followed {
             return Err(check::followed_under_k3s(self.used, self.cluster));
         }
@@ -233,8 +270,27 @@ impl<'a> Steps<'a> {
             return Ok(out.print_line(Line::from(why).with_hanging_indent(0))?);
         }
 
-        out.print_line(Line::from(self.introduction()).with_hanging_indent(0))?;
-        for (number, step) in (1..).zip(self.steps()) {
+        if self.has_tag_of_chart {
+            out.print_line(Line::from(CHART_VERSION_REMARK).with_hanging_indent(0))?;
+            out.print_line("")?;
+        }
+
+        let (introduction, steps) = match &self.new_groups {
+            Some(groups) => {
+                let command = |workload: &str| args.command_for(workload, self.cluster);
+                group_steps::split(groups, &self.members.all, command, self.prefix, self.cluster)
+            }
+            None => (self.introduction(), self.steps()),
+        };
+        out.print_line(Line::from(introduction).with_hanging_indent(0))?;
+
+        // They come before the steps, because the first update may start right after those.
+        if self.new_groups.is_none() && !self.offers.is_empty() {
+            out.print_line("")?;
+            let lines = self.offers.iter().map(|offer| Line::from(format!("- {offer}")));
+            out.print_lines(lines.map(|line| line.with_hanging_indent(2)))?;
+        }
+        for (number, step) in (1..).zip(steps) {
             out.print_line("")?;
             step.print(number, out)?;
         }
@@ -253,6 +309,7 @@ impl<'a> Steps<'a> {
             // Without the operator's settings, nothing shows that it lacks anything.
             Support::Followed if self.is_operator_known && !self.for_operator.is_empty() => None,
             Support::Followed if has_keel_policy || self.needs_upgrade => None,
+            Support::Followed if self.name_scaled_objects().is_some() => None,
             Support::Followed => {
                 let status = self.cluster.kubectl("release status");
                 Some(match self.describe_left_behind() {
@@ -328,6 +385,7 @@ impl<'a> Steps<'a> {
         steps.extend(self.for_hook.clone());
         steps.extend(self.for_operator.iter().cloned());
         steps.extend(self.before_joining());
+        steps.extend(self.name_scaled_objects());
         match self.used.support {
             Support::Followed => steps.extend(self.completion()),
             Support::Observed if !self.advice.is_manual() => steps.extend(self.end_of_observing()),
@@ -354,6 +412,23 @@ impl<'a> Steps<'a> {
             ));
         }
         steps
+    }
+
+    /// The step for the ScaledObjects, unless an upgrade of the Helm release follows. The steps
+    /// for its values then name them.
+    fn name_scaled_objects(&self) -> Option<Step> {
+        let has_upgrade = self.used.setup.helm_release.is_some()
+            && (self.used.support != Support::Followed || self.needs_upgrade);
+        if has_upgrade || self.pauses.missing.is_empty() {
+            return None;
+        }
+
+        let commands = self.pauses.missing.iter().map(|(workload, name)| {
+            self.cluster.kubectl(name_scaled_object(workload, name, self.prefix))
+        });
+        let text = "Name the ScaledObject that Belay pauses. Add the annotation to the workload's \
+            file or chart too:";
+        Some(Step::new(text, commands))
     }
 
     fn end_of_observing(&self) -> Vec<Step> {
@@ -476,9 +551,14 @@ impl<'a> Steps<'a> {
         ))
     }
 
-    fn values(&self, settings: &[(AnnotationKey, String)]) -> Option<Step> {
+    fn values(&self, settings: &[(AnnotationKey, String)]) -> Vec<Step> {
         let tag = self.used.question.as_ref().map_or("", |question| question.tag());
-        self.keys.build_step(&[settings, &self.additions].concat(), tag, self.prefix)
+        let annotations = Annotations {
+            settings: &[settings, &self.additions].concat(),
+            scaled_objects: &self.pauses.missing,
+            prefix: self.prefix,
+        };
+        self.keys.build_steps(annotations, tag, self.cluster)
     }
 
     /// One upgrade by hand would let Belay's updates start, although the pipeline cannot keep them.

@@ -3,28 +3,38 @@
 //!
 //! A pipeline may always have passed the tag with `--set`, and stop doing so once Belay chooses the
 //! versions. So the tag must be in the values, and not on one command line.
+//!
+//! If no key is known to reach only the workloads that an annotation is meant for, kubectl sets it.
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use serde_json::Value;
 
 use super::step::{Step, name_all};
+use crate::connect::Cluster;
 use crate::facts::{
     outdated::ImageUse,
-    values::{Key, KeyLookup, Setting},
+    values::{KeyLookup, PodAnnotationsKey, Setting},
 };
-
-/// The key that `helm create` uses.
-const USUAL_KEY: &str = "podAnnotations";
 
 /// The lines of YAML that go below each mapping, by the names that lead to it.
 type Mappings<'a> = BTreeMap<Vec<&'a str>, Vec<String>>;
 
+/// The annotations that the members lack.
+#[derive(Clone, Copy)]
+pub(super) struct Annotations<'a> {
+    /// Those that every member gets.
+    pub settings: &'a [(AnnotationKey, String)],
+    /// The ScaledObjects that single members must name, by `KIND/NAME`.
+    pub scaled_objects: &'a BTreeMap<String, String>,
+    pub prefix: &'a AnnotationPrefix,
+}
+
 /// What is known about the keys of the members' chart.
 pub(super) struct ChartKeys {
     /// Each member, with the key of its pod annotations if that is known.
-    annotations: Vec<(String, Option<Key>)>,
+    annotations: Vec<(String, Option<PodAnnotationsKey>)>,
     /// The values with which Helm keeps the running versions, if their keys are known.
     running_tags: Option<Vec<Setting>>,
 }
@@ -41,33 +51,38 @@ impl ChartKeys {
             members.iter().map(|member| (member.container_id(), member.image.as_str())).collect();
         let workloads = members.iter().map(|member| member.workload());
 
-        let is_fixed_tag = false;
         Self {
             annotations: workloads.zip(lookup.pod_annotations_keys(&ids)).collect(),
-            running_tags: lookup.values_for(&images, is_fixed_tag),
+            running_tags: lookup.values_to_keep(&images),
         }
     }
 
-    /// Returns `None` if the values lack nothing.
-    pub(super) fn build_step(
+    /// Returns the step for the values, and the one for kubectl, as far as they are needed.
+    pub(super) fn build_steps(
         &self,
-        settings: &[(AnnotationKey, String)],
+        annotations: Annotations<'_>,
         running_tag: &str,
-        prefix: &AnnotationPrefix,
-    ) -> Option<Step> {
+        cluster: &Cluster,
+    ) -> Vec<Step> {
         let mut mappings = Mappings::new();
-        let mut remarks = Vec::from_iter(self.add_tags(&mut mappings, running_tag));
-        if !settings.is_empty() {
-            remarks.extend(self.add_annotations(&mut mappings, settings, prefix));
-        }
+        let remark = self.add_tags(&mut mappings, running_tag);
+        let commands = self.add_annotations(&mut mappings, annotations);
 
-        let mut remarks = remarks.into_iter();
-        let step = if mappings.is_empty() {
-            Step::new(remarks.next()?, [])
+        let for_values = if mappings.is_empty() {
+            remark.map(|remark| Step::new(remark, []))
         } else {
-            Step::new("Merge these into the release's values:", nest(&mappings))
+            let step = Step::new("Merge these into the release's values:", nest(&mappings));
+            Some(remark.into_iter().fold(step, |step, remark| step.then(remark, [])))
         };
-        Some(remarks.fold(step, |step, remark| step.then(remark, [])))
+        let mut steps = Vec::from_iter(for_values);
+
+        if !commands.is_empty() {
+            let text = "No key of the values is known to reach only these workloads, so annotate \
+                them. To keep the annotations after a reinstall, add them to the chart too:";
+            let commands = commands.into_iter().map(|command| cluster.kubectl(command));
+            steps.push(Step::new(text, commands));
+        }
+        steps
     }
 
     /// Returns a sentence about the tags that cannot be merged.
@@ -98,33 +113,56 @@ impl ChartKeys {
         ))
     }
 
-    /// Returns a sentence about the workloads whose key is unknown.
+    /// Returns kubectl's arguments for the annotations that the values cannot take.
     fn add_annotations<'k>(
         &'k self,
         mappings: &mut Mappings<'k>,
-        settings: &[(AnnotationKey, String)],
-        prefix: &AnnotationPrefix,
-    ) -> Option<String> {
+        annotations: Annotations<'_>,
+    ) -> Vec<String> {
+        let Annotations { settings, scaled_objects, prefix } = annotations;
         let lines: Vec<_> =
             settings.iter().map(|(key, value)| format_line(&prefix.key(*key), value)).collect();
-        let mut known: Vec<_> =
-            self.annotations.iter().filter_map(|(_, key)| key.as_ref()?.names()).collect();
-        if known.is_empty() {
-            known.push(vec![USUAL_KEY]);
-        }
-        mappings.extend(known.into_iter().map(|names| (names, lines.clone())));
+        let mut without_key = Vec::new();
+        let mut commands = Vec::new();
 
-        let unknown = self.annotations.iter().filter(|(_, key)| key.is_none());
-        let unknown = name_all(unknown.map(|(workload, _)| workload.clone()));
-        if unknown.is_empty() {
-            return None;
+        for (workload, key) in &self.annotations {
+            let names = key.as_ref().and_then(|found| found.key.names());
+            match &names {
+                _ if settings.is_empty() => {}
+                Some(names) => _ = mappings.insert(names.clone(), lines.clone()),
+                None => without_key.push(workload.as_str()),
+            }
+
+            let Some(scaled_object) = scaled_objects.get(workload) else { continue };
+            match names.filter(|_| key.as_ref().is_some_and(|found| !found.is_shared)) {
+                Some(names) => {
+                    let line = format_line(&prefix.key(AnnotationKey::ScaledObject), scaled_object);
+                    mappings.entry(names).or_default().push(line);
+                }
+                None => commands.push(name_scaled_object(workload, scaled_object, prefix)),
+            }
         }
-        Some(format!(
-            "The annotations must reach {unknown}, and the chart may have another key for that, \
-             such as server.podAnnotations. `helm show values CHART` shows it. If there is none, \
-             write them into the workload's template."
-        ))
+
+        if !without_key.is_empty() {
+            commands.push(annotate(&without_key.join(" "), settings, prefix));
+        }
+        commands
     }
+}
+
+/// Returns kubectl's arguments.
+pub(super) fn name_scaled_object(workload: &str, name: &str, prefix: &AnnotationPrefix) -> String {
+    annotate(workload, &[(AnnotationKey::ScaledObject, name.to_owned())], prefix)
+}
+
+fn annotate(
+    workloads: &str,
+    settings: &[(AnnotationKey, String)],
+    prefix: &AnnotationPrefix,
+) -> String {
+    let pairs =
+        settings.iter().map(|(key, value)| format!("{}={}", prefix.key(*key), quote(value)));
+    format!("annotate {workloads} {} --overwrite", Vec::from_iter(pairs).join(" "))
 }
 
 fn format_line(name: &str, value: &str) -> String {
@@ -159,6 +197,42 @@ mod tests {
         assert_eq!(
             nest(&mappings).join("\n"),
             "a: b\napp:\n  a: b\n  mail:\n    pod:\n      a: b\n  web:\n    pod:\n      a: b"
+        );
+    }
+
+    #[test]
+    fn a_scaled_object_goes_only_under_a_key_of_its_own_workload() {
+        let member = |workload: &str, key: &str, is_shared| {
+            let key = key.parse().ok().map(|key| PodAnnotationsKey { key, is_shared });
+            (workload.to_owned(), key.filter(|_| workload != "d"))
+        };
+        let annotations = vec![
+            member("a", "own", false),
+            member("b", "all", true),
+            member("c", "all", true),
+            member("d", "none", false),
+        ];
+        let keys = ChartKeys { annotations, running_tags: None };
+        let scaled_objects =
+            &["a", "b"].map(|name| (name.to_owned(), format!("{name}-queue"))).into();
+        let settings = &[(AnnotationKey::Group, "g".to_owned())];
+        let prefix = &AnnotationPrefix::default();
+        let mut mappings = Mappings::new();
+
+        let commands =
+            keys.add_annotations(&mut mappings, Annotations { settings, scaled_objects, prefix });
+
+        let group = r#"  belay.dev/group: "g""#;
+        assert_eq!(
+            nest(&mappings),
+            ["all:", group, "own:", group, r#"  belay.dev/scaledobject: "a-queue""#]
+        );
+        assert_eq!(
+            commands,
+            [
+                "annotate b belay.dev/scaledobject=b-queue --overwrite",
+                "annotate d belay.dev/group=g --overwrite"
+            ]
         );
     }
 
