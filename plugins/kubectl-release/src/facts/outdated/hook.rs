@@ -2,7 +2,7 @@
 //!
 //! A rendered object may have a password anywhere, so only names leave this module.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belay_render_rules::{chart::ChartWorkload, hooks};
 use serde_json::Value;
@@ -45,7 +45,13 @@ const REFERENCES: [(&str, &str, Option<&str>); 10] = [
 /// The kind and the name of an object.
 type ObjectId<'o> = (&'o str, &'o str);
 
-/// A hook or a Job that Belay's updates would skip.
+/// The hooks and Jobs that Belay's updates would skip, and what they need.
+#[derive(Debug)]
+pub struct SkippedJobs {
+    pub jobs: Vec<SkippedJob>,
+    pub hook_objects: Vec<HookObject>,
+}
+
 #[derive(Debug)]
 pub struct SkippedJob {
     /// Such as `Job migrate`.
@@ -58,10 +64,9 @@ pub struct SkippedJob {
     pub spec: Option<Vec<String>>,
     /// Whether that template may give it the pod annotations of a workload.
     pub takes_pod_annotations: bool,
-    pub hook_objects: Vec<HookObject>,
 }
 
-/// An object that the Job needs, and that exists only as a hook.
+/// An object that a Job needs, and that exists only as a hook.
 #[derive(Debug, PartialEq, Eq)]
 pub struct HookObject {
     /// Such as `Secret database`.
@@ -70,37 +75,45 @@ pub struct HookObject {
     pub is_deleted: bool,
 }
 
-impl SkippedJob {
+impl SkippedJobs {
     /// `containers` are those of the record's manifest.
-    pub fn find_all(
+    pub fn describe(
         jobs: &[&ChartWorkload],
         record: &Record,
         chart: &Chart,
         containers: &[ChartContainer],
-    ) -> Vec<Self> {
+    ) -> Self {
         let hooks: Vec<_> = record.hooks.iter().flat_map(|hook| readable_objects(hook)).collect();
+        let hooks_by_id: BTreeMap<_, _> = hooks.iter().map(|hook| (id_of(hook), hook)).collect();
         let in_hooks = hook_containers(chart, &record.namespace);
-        let is_only_job = jobs.len() == 1;
+        let files: BTreeMap<_, _> = containers
+            .iter()
+            .chain(&in_hooks)
+            .filter(|container| !container.is_in_subchart())
+            .map(|container| ((&*container.kind, &*container.workload), &*container.template))
+            .collect();
 
-        let describe = |job: &&ChartWorkload| {
-            let mut all = in_hooks.iter().chain(containers);
-            let container = all.find(|found| found.kind == job.kind && found.workload == job.name);
-            let file =
-                container.filter(|found| !found.is_in_subchart()).map(|found| &found.template);
-            let text = file.and_then(|file| chart.templates.text(file));
-            let hook = hooks.iter().find(|hook| id_of(hook) == (&job.kind, &job.name));
-
-            Self {
-                name: format!("{} {}", job.kind, job.name),
-                file: file.filter(|_| text.is_some()).cloned(),
-                phases: hook.map(phases_without_upgrades),
-                spec: text.filter(|_| is_only_job && job.kind == "Job").and_then(cut_out_spec),
-                takes_pod_annotations: file
-                    .is_some_and(|file| !chart.templates.pod_annotations_keys(file).is_empty()),
-                hook_objects: hook.map(|hook| find_hook_objects(hook, &hooks)).unwrap_or_default(),
+        let mut described = Vec::new();
+        let mut needed = BTreeSet::new();
+        for job in jobs {
+            let id = (&*job.kind, &*job.name);
+            let file = files.get(&id).copied().filter(|file| chart.templates.text(file).is_some());
+            let to_copy = file.filter(|_| jobs.len() == 1 && job.kind == "Job");
+            let hook = hooks_by_id.get(&id).copied();
+            if let Some(hook) = hook {
+                collect_references(&hook["spec"], &mut needed);
             }
-        };
-        jobs.iter().map(describe).collect()
+
+            described.push(SkippedJob {
+                name: format!("{} {}", job.kind, job.name),
+                file: file.map(str::to_owned),
+                phases: hook.map(phases_without_upgrades),
+                spec: to_copy.and_then(|file| cut_out_spec(chart.templates.text(file)?)),
+                takes_pod_annotations: to_copy
+                    .is_some_and(|file| !chart.templates.pod_annotations_keys(file).is_empty()),
+            });
+        }
+        Self { jobs: described, hook_objects: find_hook_objects(needed, &hooks) }
     }
 }
 
@@ -124,11 +137,11 @@ fn phases_without_upgrades(hook: &Value) -> Vec<&'static str> {
     phases
 }
 
-fn find_hook_objects(job: &Value, hooks: &[Value]) -> Vec<HookObject> {
-    let mut needed = BTreeSet::new();
-    collect_references(&job["spec"], &mut needed);
-
-    // The permissions of its ServiceAccount are often hooks too.
+fn find_hook_objects<'o>(
+    mut needed: BTreeSet<ObjectId<'o>>,
+    hooks: &'o [Value],
+) -> Vec<HookObject> {
+    // The permissions of a ServiceAccount are often hooks too.
     for binding in hooks {
         let mut subjects = binding["subjects"].as_array().into_iter().flatten();
         if subjects.any(|subject| reference_of(subject).is_some_and(|id| needed.contains(&id))) {
@@ -190,7 +203,10 @@ mod tests {
             "volumes": [{ "configMap": { "name": "ordinary" } }],
         });
         let job = json!({ "spec": { "template": { "spec": pod } } });
-        let hook = |kind: &str, name: &str, policy: &str| json!({ "kind": kind, "metadata": { "name": name, "annotations": { DELETE_POLICY: policy } } });
+        let hook = |kind: &str, name: &str, policy: &str| {
+            let annotations = json!({ DELETE_POLICY: policy });
+            json!({ "kind": kind, "metadata": { "name": name, "annotations": annotations } })
+        };
         let mut binding = hook("RoleBinding", "reads", "");
         binding["subjects"] = json!([{ "kind": "ServiceAccount", "name": "db" }]);
         binding["roleRef"] = json!({ "kind": "Role", "name": "reader" });
@@ -203,7 +219,9 @@ mod tests {
             binding,
         ];
 
-        let found = find_hook_objects(&job, &hooks);
+        let mut needed = BTreeSet::new();
+        collect_references(&job, &mut needed);
+        let found = find_hook_objects(needed, &hooks);
 
         let names: Vec<_> = found.iter().map(|object| (&*object.name, object.is_deleted)).collect();
         let expected = [

@@ -45,7 +45,7 @@ struct Block<'t> {
 }
 
 /// Returns the lines of a template that renders only the `spec:` of the one Job in `template`.
-pub fn cut_out_spec(template: &str) -> Option<Vec<String>> {
+pub(super) fn cut_out_spec(template: &str) -> Option<Vec<String>> {
     let actions = find_actions(template)?;
     let yaml = blank_out(template, &actions)?;
     let spec = find_spec(&yaml)?;

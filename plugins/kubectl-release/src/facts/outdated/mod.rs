@@ -20,7 +20,7 @@ pub use self::{
     advice::Advice,
     finding::{Doubts, Finding, Status},
     group::{GroupChoice, NewGroup, SharedGroup, split_if_too_large},
-    hook::{DELETE_POLICY, SkippedJob},
+    hook::{DELETE_POLICY, HookObject, SkippedJob, SkippedJobs},
     keel::KeelPolicy,
     main_image::{main_image, main_image_of_release},
     members::Members,

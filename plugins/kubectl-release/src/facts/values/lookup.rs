@@ -101,7 +101,7 @@ impl<'a> KeyLookup<'a> {
         Some(values.into_iter().map(|(key, value)| Setting { key, value }).collect())
     }
 
-    /// Whether the container's tag is the version of its chart, and no value of the user's has that.
+    /// Whether the container's tag is its chart's version, and not a value of the user's.
     pub fn has_tag_of_chart(&self, id: ContainerId<'_>) -> bool {
         let Some(container) = self.containers.get(&id) else { return false };
         let Some(tag) = container.rendered.as_ref().and_then(ImageRef::tag) else { return false };
@@ -124,38 +124,39 @@ impl<'a> KeyLookup<'a> {
     /// Returns the key that gives each container's workload its pod annotations, if its template
     /// shows that. A key that also reaches any other workload than these does not count.
     pub fn pod_annotations_keys(&self, ids: &[ContainerId<'_>]) -> Vec<Option<PodAnnotationsKey>> {
-        let mut by_template = BTreeMap::new();
-        let mut reached = BTreeMap::<_, BTreeSet<_>>::new();
-        let mut has_subchart = false;
         // Belay reads no annotations of a Job or a Pod.
-        for container in
-            self.containers.values().filter(|found| !["Job", "Pod"].contains(&&*found.kind))
-        {
-            if container.is_in_subchart() {
-                has_subchart = true;
-                continue;
-            }
-            let find = || self.chart.templates.pod_annotations_keys(&container.template);
-            for key in by_template.entry(&container.template).or_insert_with(find).iter().flatten()
-            {
-                reached
-                    .entry(key.clone())
-                    .or_default()
-                    .insert((&*container.kind, &*container.workload));
-            }
+        let lasting =
+            self.containers.values().filter(|found| !["Job", "Pod"].contains(&&*found.kind));
+        let (in_subcharts, own): (Vec<&ChartContainer>, Vec<_>) =
+            lasting.partition(|found| found.is_in_subchart());
+        let mut by_template = BTreeMap::<_, BTreeSet<_>>::new();
+        for ChartContainer { template, kind, workload, .. } in own {
+            by_template.entry(template).or_default().insert((kind.as_str(), workload.as_str()));
         }
 
         let wanted: BTreeSet<_> = ids.iter().map(|id| (id.kind, id.workload)).collect();
-        reached.retain(|key, workloads| {
-            let may_reach_subchart = has_subchart && key.is_global();
-            workloads.is_subset(&wanted) && !may_reach_subchart
-        });
+        let mut only_keys = BTreeMap::new();
+        let mut workload_counts = BTreeMap::<_, usize>::new();
+        let mut reach_others = BTreeSet::new();
+        for (template, workloads) in by_template {
+            let keys = self.chart.templates.pod_annotations_keys(template);
+            let has_others = !workloads.is_subset(&wanted);
+            for key in keys.iter().flatten() {
+                *workload_counts.entry(key.clone()).or_default() += workloads.len();
+                if has_others || (key.is_global() && !in_subcharts.is_empty()) {
+                    reach_others.insert(key.clone());
+                }
+            }
+            if let Ok([Some(key)]) = <[_; 1]>::try_from(Vec::from_iter(keys)) {
+                only_keys.insert(template, key);
+            }
+        }
 
         let keys = ids.iter().map(|id| {
             let container = self.containers.get(id).filter(|found| !found.is_in_subchart())?;
-            let keys = by_template.get(&container.template).filter(|keys| keys.len() == 1)?;
-            let key = keys.first()?.clone()?;
-            Some(PodAnnotationsKey { is_shared: reached.get(&key)?.len() > 1, key })
+            let key =
+                only_keys.get(&container.template).filter(|key| !reach_others.contains(key))?;
+            Some(PodAnnotationsKey { key: key.clone(), is_shared: *workload_counts.get(key)? > 1 })
         });
         keys.collect()
     }

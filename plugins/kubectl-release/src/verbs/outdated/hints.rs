@@ -95,7 +95,7 @@ fn describe(obstacle: &Obstacle, proxy: Option<&Proxy>) -> Option<String> {
     })
 }
 
-/// The steps for a Helm release are for its `main` image, so this names the workloads of the others.
+/// The steps cover only the `main` image of a Helm release, so this names the other workloads.
 pub(super) fn on_other_images(
     main: &ImageUse,
     uses: &[ImageUse],

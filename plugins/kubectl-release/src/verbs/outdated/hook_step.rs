@@ -15,10 +15,20 @@ use belay_render_rules::{
 };
 
 use super::step::{Step, name_all};
-use crate::facts::outdated::{Advice, DELETE_POLICY, ImageUse, SkippedJob, Support};
+use crate::facts::outdated::{
+    Advice, DELETE_POLICY, HookObject, ImageUse, SkippedJob, SkippedJobs, Support,
+};
 
 /// A CronJob's name has at most 52 characters. This leaves room for `-migration`.
 const MAX_NAME_CHARS: usize = 42;
+
+/// The end of a template that prints `$job` without Belay's pod annotations.
+const WITHOUT_ANNOTATIONS: &str = r#"{{- /* Belay must not follow this CronJob. */}}
+{{- $annotations := ($job.spec.template.metadata).annotations | default dict }}
+{{- range keys $annotations }}
+{{- if hasPrefix "PREFIX/" . }}{{ $_ := unset $annotations . }}{{ end }}
+{{- end }}
+{{- toYaml $job | nindent 4 }}"#;
 
 /// The step with the choices, and the name of the CronJob that the first choice adds.
 pub(super) struct HookChoice {
@@ -33,7 +43,7 @@ pub(super) fn find(
     members: &[&ImageUse],
     advice: &Advice,
     in_chart: &[ChartWorkload],
-    describe: impl FnOnce(&[&ChartWorkload]) -> Vec<SkippedJob>,
+    describe: impl FnOnce(&[&ChartWorkload]) -> SkippedJobs,
     prefix: &AnnotationPrefix,
 ) -> Option<HookChoice> {
     let used = members.first()?;
@@ -57,7 +67,7 @@ pub(super) fn find(
         return None;
     }
     let with_image: Vec<_> = jobs.iter().filter(|job| workload.shares_image_with(job)).collect();
-    let skipped = describe(&with_image);
+    let SkippedJobs { jobs: skipped, hook_objects } = describe(&with_image);
 
     let name = advice.setting(AnnotationKey::Group).unwrap_or(&used.name);
     let name = format!("{name:.MAX_NAME_CHARS$}");
@@ -78,7 +88,7 @@ pub(super) fn find(
         describe_gap(&skipped),
     );
     let step = skipped.iter().fold(Step::new(text, template), keep_for_install);
-    let step = keep_hook_objects(step, &skipped);
+    let step = keep_hook_objects(step, &hook_objects);
 
     let before = prefix.key(AnnotationKey::Before);
     let other_choices = vec![
@@ -165,15 +175,9 @@ fn build_template(
         lines.push(format!("    {{{{- {include} | nindent 4 }}}}"));
         return lines;
     }
-    lines.extend([
-        "    {{- /* With Belay's annotations, the CronJob would count as a workload to update. */}}".to_owned(),
-        format!("    {{{{- $job := {include} | fromYaml }}}}"),
-        "    {{- $annotations := ($job.spec.template.metadata).annotations | default dict }}".to_owned(),
-        "    {{- range keys $annotations }}".to_owned(),
-        format!(r#"    {{{{- if hasPrefix "{prefix}/" . }}}}{{{{ $_ := unset $annotations . }}}}{{{{ end }}}}"#),
-        "    {{- end }}".to_owned(),
-        "    {{- toYaml $job | nindent 4 }}".to_owned(),
-    ]);
+    let without_annotations = WITHOUT_ANNOTATIONS.replace("PREFIX", &prefix.to_string());
+    lines.push(format!("    {{{{- $job := {include} | fromYaml }}}}"));
+    lines.extend(without_annotations.lines().map(|line| format!("    {line}")));
     lines
 }
 
@@ -199,12 +203,11 @@ fn keep_for_install(step: Step, job: &SkippedJob) -> Step {
 
 /// Such objects stay hooks, because the hook of the first install still needs them before Helm
 /// creates the ordinary ones.
-fn keep_hook_objects(step: Step, skipped: &[SkippedJob]) -> Step {
-    let objects = || skipped.iter().flat_map(|job| &job.hook_objects);
-    let all: BTreeSet<_> = objects().map(|object| object.name.clone()).collect();
-    let deleted = objects().filter(|object| object.is_deleted);
-    let deleted: BTreeSet<_> = deleted.map(|object| object.name.clone()).collect();
-    if all.is_empty() {
+fn keep_hook_objects(step: Step, objects: &[HookObject]) -> Step {
+    let all = objects.iter().map(|object| object.name.clone());
+    let deleted = objects.iter().filter(|object| object.is_deleted);
+    let deleted: Vec<_> = deleted.map(|object| object.name.clone()).collect();
+    if objects.is_empty() {
         return step;
     }
 

@@ -21,7 +21,7 @@ use crate::{
         helm::{command::upgrade_with_belay, k3s, review::chart_workloads},
         outdated::{
             Advice, GroupChoice, ImageUse, Members, NewGroup, RegistryNeeds, SharedGroup,
-            SkippedJob, Support, split_if_too_large,
+            SkippedJobs, Support, split_if_too_large,
         },
         setup::applied::pipe_through_belay,
         values::{
@@ -230,7 +230,7 @@ impl<'a> Steps<'a> {
         group.extend(self.shared_group.as_ref().map(|shared| shared.member));
         let in_chart = chart_workloads(&record, &[], prefix);
         let describe =
-            |jobs: &[&ChartWorkload]| SkippedJob::find_all(jobs, &record, &chart, &containers);
+            |jobs: &[&ChartWorkload]| SkippedJobs::describe(jobs, &record, &chart, &containers);
         if let Some(HookChoice { step, migration }) =
             hook_step::find(&group, &self.advice, &in_chart, describe, prefix)
         {
