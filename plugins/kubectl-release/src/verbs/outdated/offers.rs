@@ -29,7 +29,7 @@ pub(super) fn list(
 
     if has_pods && setting(AnnotationKey::FailFast).is_none() {
         offers.push(format!(
-            "To roll back a version that crashes after 30 seconds, and not at the deadline, add \
+            "To let a crash fail an update after 30 seconds, and not at the deadline, add \
              the annotation `{}: \"true\"`.",
             prefix.key(AnnotationKey::FailFast)
         ));
