@@ -10,8 +10,11 @@
 use belay_workload::image::{has_same_repository, is_pinned_as};
 
 use super::{
-    ImageDecision, ImageQuestion, ImageVerdict, Settings, chart_tag::ChartTag, kept::Following,
+    ImageDecision, ImageQuestion, ImageVerdict, Settings,
+    chart_tag::ChartTag,
+    kept::Following,
     parse_image,
+    problem::{AcceptReason, Difference, Harm, Problem, Way},
 };
 
 /// The value of `--accept-image`.
@@ -130,8 +133,8 @@ pub fn decide(
     following: Following,
     is_meant: impl FnOnce(&str) -> bool,
     settings: &Settings,
-) -> Option<String> {
-    let ImageQuestion { kind, namespace, name, .. } = question;
+) -> Option<Problem> {
+    let ImageQuestion { kind, name, .. } = question;
     let chart = question.chart_image?.trim();
     // A placeholder that is not an image reference was never meant to run.
     let is_placeholder = parse_image(chart).is_none();
@@ -165,13 +168,10 @@ pub fn decide(
         // If the verdict lets the chart's image pass anyway, nothing is kept, and so there is no
         // hint.
         let kept = verdict.decision.image()?;
-        let source = settings.applier.source();
-        let command = settings.applier.command();
-        return Some(format!(
-            "{kind} {namespace}/{name} stays on {kept}, because this {command} gives it no new \
-             version. To run the {source}'s {chart}, {command} with `{}`",
-            settings.applier.accept_option(Some(name))
-        ));
+        let harm = Harm::NotAccepted { versions: Difference::of_versions(kept, chart) };
+        let needs_name = true;
+        let way = Way::accept_image(AcceptReason::Run, name, needs_name);
+        return Some(Problem::new(question.object_name(), harm, vec![way]));
     }
 
     let reason = format!("--accept-image lets it replace {running}");
@@ -189,7 +189,7 @@ mod tests {
 
     use super::{ChartTag::*, *};
     use crate::history::ChartChange;
-    use crate::kept::is_higher;
+    use crate::versions::is_higher;
 
     fn of(value: &str) -> AcceptImage {
         AcceptImage::Named(vec![value.to_owned()])
@@ -242,7 +242,8 @@ mod tests {
 
         assert_eq!(verdict.is_accepted, is_accepted);
         let needs_hint = !is_accepted && settings.accept_image == AcceptImage::Unnamed;
-        assert_eq!(hint.is_some_and(|hint| hint.contains("--accept-image=till`")), needs_hint);
+        let by_name = vec![Way::accept_image(AcceptReason::Run, "till", true)];
+        assert_eq!(hint.map(|hint| hint.ways), needs_hint.then_some(by_name));
     }
 
     #[rstest]

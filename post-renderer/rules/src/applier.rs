@@ -45,12 +45,6 @@ impl Applier {
         }
     }
 
-    /// The argument that accepts the images of the input, or only that of one workload.
-    pub(crate) fn accept_option(self, workload: Option<&str>) -> String {
-        let name = workload.map(|name| format!("={name}")).unwrap_or_default();
-        self.option(&format!("--accept-image{name}"))
-    }
-
     /// One of `belay`'s options, as the user passes it.
     pub(crate) fn option(self, option: &str) -> String {
         match self {
@@ -60,7 +54,7 @@ impl Applier {
     }
 
     /// Tells the user how to have the images of the input applied.
-    pub(crate) fn accept_advice(self, workload: Option<&str>) -> String {
-        format!("{} once with `{}`", self.command(), self.accept_option(workload))
+    pub(crate) fn accept_advice(self) -> String {
+        format!("{} once with `{}`", self.command(), self.option("--accept-image"))
     }
 }

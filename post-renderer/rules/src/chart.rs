@@ -25,7 +25,9 @@ use super::{
     history::PreviousObject,
     hooks, jobs,
     object::{items, kind_and_name, namespace_or, set_field},
-    parse_image, tag_of,
+    parse_image,
+    problem::{Condition, Way},
+    tag_of,
 };
 
 /// When an object's pods run.
@@ -209,6 +211,25 @@ impl ChartWorkload {
         }
     }
 
+    /// The approval with which the operator leaves such versions to Helm. The mode `manual` needs
+    /// none, and ignores approvals.
+    pub(crate) fn approval_to_leave_versions_to_helm(&self) -> Option<Approval> {
+        (!self.is_manual()).then(|| self.approval_for_migrations())
+    }
+
+    /// The way to let Helm deploy the versions that need more than a new image.
+    pub(crate) fn way_to_deploy_with_helm(&self, condition: Condition) -> Way {
+        Way::DeployWithHelm {
+            condition,
+            approval: self.approval_to_leave_versions_to_helm(),
+            is_set: self.leaves_migrations_to_a_person(),
+        }
+    }
+
+    pub(crate) fn is_manual(&self) -> bool {
+        self.setting(AnnotationKey::Mode) == Some(Mode::MANUAL)
+    }
+
     pub(crate) fn is_in_group_with(&self, other: &Self) -> bool {
         let group = self.setting(AnnotationKey::Group);
         group.is_some()
@@ -321,42 +342,6 @@ impl<'a> Chart<'a> {
 
     pub(crate) fn upgrade_hooks(self) -> impl Iterator<Item = &'a ChartWorkload> {
         self.workloads.jobs().filter(|hook| hook.runs == Runs::AtUpgrades)
-    }
-
-    /// Formats an annotation as a line of a values file, between backticks.
-    pub(crate) fn annotation_line(self, key: AnnotationKey, value: &str) -> String {
-        // YAML would read some values as another type, or not at all, unless they have quotes.
-        let is_plain = value.starts_with(|first: char| first.is_ascii_lowercase() || first == '^')
-            && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"^./:,-_".contains(&byte))
-            && !value.ends_with(':')
-            && !["true", "false", "yes", "no", "y", "n", "on", "off", "null"].contains(&value);
-        let value = if is_plain { value.to_owned() } else { Value::from(value).to_string() };
-
-        format!("`{}: {value}`", self.prefix.key(key))
-    }
-
-    /// Advice for a workload whose versions need more than a new image: let Helm deploy them.
-    pub fn how_to_deploy_with_helm(self, workload: &ChartWorkload) -> String {
-        let applier = self.applier.name();
-        let option = self.applier.accept_option(None);
-
-        // The mode `manual` ignores approvals.
-        if workload.setting(AnnotationKey::Mode) == Some(Mode::MANUAL) {
-            return format!("let {applier} deploy each version, with `{option}`");
-        }
-
-        let approval = workload.approval_for_migrations();
-        let versions = if approval == Approval::All { "new" } else { "minor and major" };
-        let advice = format!("deploy {versions} versions with {applier} and `{option}`");
-        if workload.leaves_migrations_to_a_person() {
-            return format!("{advice}, instead of approving them");
-        }
-
-        format!(
-            "add {} wherever {} is, and {advice}",
-            self.annotation_line(AnnotationKey::Approval, approval.as_str()),
-            self.prefix.key(AnnotationKey::Repo),
-        )
     }
 }
 

@@ -5,18 +5,24 @@
 //! the tag to 1.0.1, which has never run.
 
 use belay_api::{
-    Open, Release,
-    release::{ContainerImage, Verdict},
+    AnnotationPrefix, Open, Release,
+    annotations::AnnotationKey,
+    release::{Activation, ContainerImage, Verdict},
 };
 use belay_workload::{
+    annotations::annotation,
     image::{
-        has_digest, has_same_repository, identifies, is_same_product, is_tag_pinned_as, with_digest,
+        has_digest, has_same_repository, identifies, is_same_product, is_same_version,
+        is_tag_pinned_as, with_digest,
     },
     order::Order,
     release::{activations, images},
 };
 
-use super::versions::{compare, is_higher};
+use super::{
+    problem::Past,
+    versions::{compare, is_higher},
+};
 
 /// What is known about the chart's tag for a followed container.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,6 +34,27 @@ pub enum ChartTag {
     Healthy,
     /// It names what runs, or moves towards the running version.
     CatchingUp,
+}
+
+/// What has happened to the chart's image on a workload.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Setback {
+    /// Whether it failed when it last ran.
+    pub has_failed: bool,
+    /// Whether a rollback has blocked it.
+    pub is_blocked: bool,
+}
+
+impl Setback {
+    pub(crate) fn to_past(self) -> Past {
+        if self.has_failed {
+            Past::Failed
+        } else if self.is_blocked {
+            Past::RolledBack
+        } else {
+            Past::Clean
+        }
+    }
 }
 
 /// The images of one followed container.
@@ -63,6 +90,15 @@ impl<'a> TagFacts<'a> {
         self.comes_before(self.live)
     }
 
+    /// What speaks against running the chart's image again.
+    pub fn find_setback(self, prefix: &AnnotationPrefix) -> Setback {
+        let Some(release) = self.release_of(self.chart) else { return Setback::default() };
+        Setback {
+            has_failed: activations(release).last().and_then(verdict_of) == Some(Verdict::Failed),
+            is_blocked: annotation(&release.metadata, prefix, AnnotationKey::Blocked).is_some(),
+        }
+    }
+
     fn names_what_runs(self) -> bool {
         let has_checked_digest = is_tag_pinned_as(self.live, self.chart)
             && has_same_repository(self.chart, self.live)
@@ -80,7 +116,7 @@ impl<'a> TagFacts<'a> {
 
     fn was_healthy(self) -> bool {
         let mut runs = self.release_of(self.chart).into_iter().flat_map(activations);
-        runs.any(|run| match run.verdict.as_ref().and_then(Open::known) {
+        runs.any(|run| match verdict_of(run) {
             Some(Verdict::Healthy) => true,
             Some(Verdict::Failed) => false,
             // A workload without pods leaves a version behind without having judged it.
@@ -103,6 +139,21 @@ impl<'a> TagFacts<'a> {
         let mut releases = self.releases.iter();
         releases.find(|release| images(release).iter().any(|image| is_recorded_as(wanted, image)))
     }
+}
+
+/// Whether a Release shows that a running image has been healthy.
+pub(crate) fn has_been_healthy(releases: &[Release], running: &str) -> bool {
+    let is_running = |image: &ContainerImage| {
+        let mut spellings = image.stored.iter().chain([&image.asked]);
+        spellings.any(|recorded| is_same_version(running, recorded))
+    };
+
+    let of_image = releases.iter().filter(|release| images(release).iter().any(is_running));
+    of_image.flat_map(activations).any(|run| verdict_of(run) == Some(Verdict::Healthy))
+}
+
+fn verdict_of(run: &Activation) -> Option<Verdict> {
+    run.verdict.as_ref().and_then(Open::known)
 }
 
 /// Whether `wanted` is the image as the operator applied it, before admission control could change

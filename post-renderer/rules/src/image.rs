@@ -12,7 +12,9 @@ use belay_workload::{image::is_writable, is_helm};
 
 use super::{
     Applier, ApplyMode, Followed, ImageDecision, ImageQuestion, ImageVerdict, LiveContainer,
-    LiveObject, LiveState, Mode, Owner, Role, Settings, parse_image,
+    LiveObject, LiveState, Mode, Owner, Role, Settings,
+    problem::{Difference, Harm, Problem, Way},
+    refusal::{refuse_strip, repository::RepositoryChange},
 };
 
 /// Decides what to do with one container's image.
@@ -44,14 +46,16 @@ pub fn decide(question: &ImageQuestion<'_>, settings: &Settings) -> ImageVerdict
         return verdict;
     }
 
-    match describe_other_release(object, settings) {
-        Some(reason) if settings.take_ownership => {
-            let warnings = vec![format!("{reason}; --take-ownership takes it")];
-            decide_for_object(question, settings, object, warnings)
-        }
-        Some(reason) => fail(question, &reason),
-        None => verdict,
+    let Some((live, upgraded)) = find_other_release(object, settings) else { return verdict };
+    let reason = format!("the live object belongs to the release {live}, not to {upgraded}");
+    if settings.take_ownership {
+        let warnings = vec![format!("{reason}; --take-ownership takes it")];
+        return decide_for_object(question, settings, object, warnings);
     }
+
+    let ways = Vec::from_iter((settings.applier == Applier::Helm).then_some(Way::TakeOwnership));
+    let refusal = Problem::new(question.object_name(), Harm::OtherRelease { live, upgraded }, ways);
+    refuse(question, &reason, refusal)
 }
 
 fn pass(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
@@ -71,8 +75,13 @@ fn fail(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
     ImageVerdict::new(question, ImageDecision::Fail { reason: why.to_owned() }, why)
 }
 
-/// Returns a message if the object belongs to another Helm release.
-fn describe_other_release(object: &LiveObject, settings: &Settings) -> Option<String> {
+/// `why` is for the container's line in the report.
+fn refuse(question: &ImageQuestion<'_>, why: &str, refusal: Problem) -> ImageVerdict {
+    ImageVerdict { refusal: Some(refusal), ..fail(question, why) }
+}
+
+/// Names the object's Helm release and the one of this run, if they are not the same.
+fn find_other_release(object: &LiveObject, settings: &Settings) -> Option<(String, String)> {
     // A name that is unknown on either side does not prove that the release is another one.
     let differs = |live: &Option<String>, ours: &Option<String>| {
         live.is_some() && ours.is_some() && live != ours
@@ -83,8 +92,7 @@ fn describe_other_release(object: &LiveObject, settings: &Settings) -> Option<St
         return None;
     }
 
-    Some(format!(
-        "the live object belongs to the release {}, not to {}",
+    Some((
         release_name(object.release_namespace.as_deref(), object.release_name.as_deref()),
         release_name(settings.release_namespace.as_deref(), settings.release.as_deref()),
     ))
@@ -113,24 +121,41 @@ fn decide_for_object(
         return pass(question, "a new container");
     };
 
-    if is_followed {
-        match repository_change(question, settings, object, container) {
-            Some(RepositoryChange::Accepted(warning)) => {
-                let verdict = pass_with_warning(question, warnings, &warning);
-                return ImageVerdict { is_accepted: true, ..verdict };
-            }
-            Some(RepositoryChange::Refused(why)) => return fail(question, &why),
-            None => {}
+    if is_followed && let Some(change) = RepositoryChange::find(question, object) {
+        let Difference { running, chart } = &change.repositories;
+        let moves = format!("the image moves from {running} to {chart}");
+        // The option is also how users switch to a mirror, which is never refused here.
+        if settings.accept_repository {
+            let warning = format!(
+                "{moves}, accepted this once by --accept-repository: {} installs {}",
+                settings.applier.name(),
+                question.chart_image.unwrap_or_default().trim()
+            );
+            let verdict = pass_with_warning(question, warnings, &warning);
+            return ImageVerdict { is_accepted: true, ..verdict };
+        }
+        if let Some(refusal) = change.refuse(question) {
+            return refuse(question, &format!("{moves}, which needs --accept-repository"), refusal);
         }
     }
 
     let owners = ImageOwners::find(container, settings);
     let mut choice = choose(question, settings, object.followed, container, &owners);
+    // `--mode preserve` and `--mode strip` ask only who owns the image, so they also keep that of a
+    // workload which is no longer followed.
     if let Some(owner) = owners.other
         && (owners.is_listed || is_followed)
-        && let Some(forced) = forced_by_mode(settings, owner, &container.image)
     {
-        choice = forced;
+        match settings.mode {
+            Mode::Auto => {}
+            Mode::Preserve => choice = Choice::preserve(&container.image, owner.to_string()),
+            Mode::Strip => {
+                if let Some(refusal) = refuse_strip(question.object_name(), settings) {
+                    return refuse(question, "--mode strip is refused", refusal);
+                }
+                choice = Choice::keep(&container.image, owner, settings);
+            }
+        }
     }
     to_verdict(question, settings, container, choice, warnings)
 }
@@ -181,10 +206,6 @@ impl Choice {
             None => reason.to_owned(),
         };
         Self { decision: ImageDecision::Pass { warning }, reason }
-    }
-
-    fn fail(why: &str) -> Self {
-        Self { decision: ImageDecision::Fail { reason: why.to_owned() }, reason: why.to_owned() }
     }
 }
 
@@ -245,29 +266,6 @@ fn warn_of_apply(owner: &Owner, live: &str) -> Option<String> {
     ))
 }
 
-/// Applies `--mode preserve` or `--mode strip` to an image that an operator owns. These modes ask
-/// only who owns the image, so they also keep that of a workload which is no longer followed.
-fn forced_by_mode(settings: &Settings, owner: &Owner, image: &str) -> Option<Choice> {
-    match (settings.mode, settings.apply) {
-        (Mode::Auto, _) => None,
-        (Mode::Preserve, _) => Some(Choice::preserve(image, owner.to_string())),
-        (Mode::Strip, ApplyMode::ServerSide) if !settings.force_replace => {
-            Some(Choice::keep(image, owner, settings))
-        }
-        (Mode::Strip, ApplyMode::ClientSide | ApplyMode::ServerSide) => {
-            Some(Choice::fail(&format!(
-                "--mode strip is refused: {} applies on the client side or by replacement, which \
-             deletes a stripped image (422 Required value)",
-                settings.applier.name()
-            )))
-        }
-        (Mode::Strip, ApplyMode::Unknown) => Some(Choice::fail(
-            "--mode strip is refused: it is unknown how Helm applies; add --server-side true if \
-             it applies on the server side",
-        )),
-    }
-}
-
 /// Builds the verdict, and overrides a choice that cannot be carried out.
 fn to_verdict(
     question: &ImageQuestion<'_>,
@@ -304,46 +302,4 @@ fn to_verdict(
     warnings.extend(warning);
     let warning = if warnings.is_empty() { None } else { Some(warnings.join("; ")) };
     ImageVerdict::new(question, ImageDecision::Pass { warning }, &reason)
-}
-
-/// The chart moves an image to another repository. Each variant holds the message for the user.
-enum RepositoryChange {
-    Accepted(String),
-    Refused(String),
-}
-
-/// Detects a chart whose repository differs from both the live image and the annotations.
-fn repository_change(
-    question: &ImageQuestion<'_>,
-    settings: &Settings,
-    object: &LiveObject,
-    container: &LiveContainer,
-) -> Option<RepositoryChange> {
-    let chart = parse_image(question.chart_image?)?;
-    let live_image = parse_image(&container.image)?;
-    let wanted = chart.repository();
-    let live = live_image.repository();
-
-    let annotations = [question.chart_annotation, object.image_annotation.as_deref()];
-    let mut annotated = annotations.into_iter().flatten().filter_map(parse_image);
-    if wanted == live || annotated.any(|image| image.repository() == wanted) {
-        return None;
-    }
-
-    let source = settings.applier.source();
-    let change = format!("the {source} moves the image from {live} to {wanted}");
-    if settings.accept_repository {
-        return Some(RepositoryChange::Accepted(format!(
-            "{change}, accepted this once by --accept-repository: {} installs {chart}",
-            settings.applier.name()
-        )));
-    }
-    // A mirror is not another repository, so the live image stays. This check comes after the
-    // option, because `--accept-repository` is also how users switch to the mirror.
-    if wanted.is_mirror_ignoring_prefix(live) {
-        return None;
-    }
-    Some(RepositoryChange::Refused(format!(
-        "{change}; run once with --accept-repository if that is meant, which installs {chart}"
-    )))
 }

@@ -17,9 +17,11 @@ use super::{
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
     hooks::is_hook,
-    kept::{KeptImage, KeptIndex, compare, is_higher, without_needless_digest},
+    kept::KeptImage,
+    kept_index::KeptIndex,
     object::{items, kind_and_name},
     parse_image, tag_of,
+    versions::{compare, is_higher, without_needless_digest},
 };
 
 /// Charts usually shorten a commit to this many characters.
@@ -292,7 +294,7 @@ impl<'a> HookOrJob<'a> {
             let warning = format!(
                 "stays {image} while {workload} runs {live}, because the Job has that version in \
                  its name. To run one version, set the {source}'s tag to the running one, or {}",
-                self.applier.accept_advice(None)
+                self.applier.accept_advice()
             );
             let reason = "the Job has the version in its name".to_owned();
             return JobChoice::pass(reason, Some(warning));

@@ -10,6 +10,7 @@
 //!   a later rollback. They only give advice.
 //! - [`migration`] finds what a chart migrates with, and what the annotation `checked` says of it.
 //! - [`refusal`] finds the upgrades that would run the wrong version or skip its migration.
+//! - A refusal or a review returns a [`problem`] as facts, and only [`message`] puts it into words.
 //! - [`mark`], [`handover`] and [`loan`] say what `belay` itself writes to the cluster.
 //!
 //! Every function here is pure. This crate is internal to Belay's programs.
@@ -18,6 +19,7 @@ pub mod accept;
 mod applier;
 pub mod by_hand;
 pub mod chart;
+mod chart_image;
 mod chart_index;
 pub mod chart_tag;
 pub mod chart_value;
@@ -31,13 +33,15 @@ pub mod hooks;
 mod image;
 pub mod jobs;
 pub mod kept;
-mod kept_index;
+pub mod kept_index;
 pub mod loan;
 pub mod mark;
+pub mod message;
 pub mod migration;
 mod object;
 mod owned;
 pub mod owners;
+pub mod problem;
 mod question;
 mod random;
 pub mod record;
@@ -49,7 +53,7 @@ pub mod review;
 pub mod rollback;
 pub mod rollout;
 mod settings;
-mod versions;
+pub mod versions;
 
 use belay_workload::image::ImageRef;
 

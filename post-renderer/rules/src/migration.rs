@@ -16,6 +16,7 @@ use belay_workload::{
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
     parse_image,
+    problem::{Condition, Harm, Problem, Way, WhyWaiting},
     review::{are_siblings, release_numbers},
     versions::rank,
 };
@@ -67,6 +68,16 @@ impl ChartWorkload {
             return false;
         };
         self.containers.iter().any(|container| are_siblings(&image, &container.image))
+    }
+
+    /// The settings that say who migrates, if the chart may do that with a hook, or else a Job.
+    pub(crate) fn ways_to_say_who_migrates(&self, is_hook: bool) -> Vec<Way> {
+        let condition = if is_hook { Condition::HookMigrates } else { Condition::JobMigrates };
+        vec![
+            self.way_to_deploy_with_helm(condition),
+            Way::MigrateWithOperator { is_hook },
+            Way::SkipHooks { is_hook },
+        ]
     }
 
     fn found_in(job: &Self) -> Found {
@@ -144,13 +155,13 @@ impl<'a> Chart<'a> {
         jobs.iter().any(|job| runs_hooks || job.runs == Runs::AsNewJob)
     }
 
-    /// Says why the first update of a workload will wait although `belay` refuses nothing.
+    /// Finds why the first update of a workload will wait although `belay` refuses nothing.
     /// `why_unseen` says why `belay` has not seen the chart's hooks, if it has not.
-    pub fn describe_wait(
+    pub fn find_wait(
         self,
         workload: &'a ChartWorkload,
         why_unseen: Option<&str>,
-    ) -> Option<String> {
+    ) -> Option<Problem> {
         if workload.is_updated
             || workload.followed().is_empty()
             || self.migrator(workload).is_some()
@@ -158,14 +169,14 @@ impl<'a> Chart<'a> {
             return None;
         }
 
-        let (cause, noun) = match self.find_jobs(workload, Found::Job).first() {
-            Some(job) => (format!("{} may be a migration", job.short_name()), "Job"),
-            None => (format!("Helm 3 hides the chart's hooks, and {}", why_unseen?), "hook"),
+        let job = self.find_jobs(workload, Found::Job).into_iter().next();
+        let why = match job {
+            Some(job) => WhyWaiting::Job(job.short_name()),
+            None => WhyWaiting::HiddenHooks(why_unseen?.to_owned()),
         };
-        Some(format!(
-            "{workload}: its first update waits, because {cause}. {}",
-            self.how_to_say_who_migrates(workload, noun, "")
-        ))
+        let is_hook = job.is_none();
+        let ways = workload.ways_to_say_who_migrates(is_hook);
+        Some(Problem::of_workload(workload, Harm::FirstUpdateWaits { why }, ways))
     }
 }
 

@@ -34,6 +34,13 @@ pub struct ObjectName<'a> {
     pub name: &'a str,
 }
 
+impl ObjectName<'_> {
+    /// As kubectl names it, such as `deployment/web`.
+    pub(crate) fn for_kubectl(self) -> String {
+        format!("{}/{}", self.kind.to_lowercase(), self.name)
+    }
+}
+
 impl fmt::Display for ObjectName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, namespace, name } = self;

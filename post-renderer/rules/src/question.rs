@@ -5,6 +5,8 @@ use std::fmt;
 use belay_ownership::{Identity, Operation};
 use belay_workload::annotations::is_kubectl_apply;
 
+use crate::ObjectName;
+
 /// A container in the manifest, and its live state.
 #[derive(Debug, Clone)]
 pub struct ImageQuestion<'a> {
@@ -42,6 +44,10 @@ impl<'a> ImageQuestion<'a> {
 }
 
 impl ImageQuestion<'_> {
+    pub fn object_name(&self) -> ObjectName<'_> {
+        ObjectName { kind: self.kind, namespace: self.namespace, name: self.name }
+    }
+
     /// The image that the container runs, if it exists.
     pub fn live_image(&self) -> Option<&str> {
         let LiveState::Found(object) = &self.live else { return None };

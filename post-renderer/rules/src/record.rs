@@ -6,7 +6,7 @@ use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::ApplyMode;
+use super::{ApplyMode, parse_image};
 
 /// How a template calls the `belay-image` library chart.
 const BELAY_IMAGE: &str = "\"belay-image.image\"";
@@ -107,6 +107,21 @@ impl Record {
     pub fn uses_belay_image(&self) -> bool {
         let mut templates = self.templates.keys().filter_map(|path| self.template(path));
         templates.any(|template| template.contains(BELAY_IMAGE))
+    }
+
+    /// Whether a template may have the tag of this image's repository as text, which no value
+    /// changes. That is so in `image: acme/web:1.0.0`, and in `image: {{ .Values.web }}:1.0.0`.
+    pub(crate) fn has_tag_in_template(&self, image: &str) -> bool {
+        let Some(image) = parse_image(image) else { return false };
+        let ends = [format!("{}:", image.repository().name()), "}}:".to_owned()];
+
+        let templates = self.templates.keys().filter_map(|path| self.template(path));
+        let mut values =
+            templates.flat_map(str::lines).filter_map(|line| line.split_once("image:"));
+        values.any(|(_, value)| {
+            let mut tags = ends.iter().flat_map(|end| value.split(end.as_str()).skip(1));
+            tags.any(|tag| tag.starts_with(|first: char| first.is_ascii_alphanumeric()))
+        })
     }
 
     /// The chart as `helm list` shows it, such as `web-2.4.0`.

@@ -19,7 +19,7 @@ use belay_workload::{
     release::{activations, images, last_activation, tag},
 };
 
-use super::{ImageDecision, ImageQuestion, ImageVerdict, kept::is_higher, parse_image};
+use super::{ImageDecision, ImageQuestion, ImageVerdict, parse_image, versions::is_higher};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
 /// those of its target, and `failed_in_group` the [failed versions](failed_versions) of its group.

@@ -1,6 +1,6 @@
 //! Decisions about an image, and their lines in the report.
 
-use super::{ImageQuestion, ObjectName};
+use super::{ImageQuestion, problem::Problem};
 
 /// What to do with one container's image.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,18 +50,20 @@ pub struct ImageVerdict {
     pub warnings: Vec<String>,
     /// Whether the chart's image replaces the running one because an option lets it.
     pub is_accepted: bool,
+    /// Set if the decision is to fail because the run is refused, and not because of an error.
+    pub refusal: Option<Problem>,
 }
 
 impl ImageVerdict {
     pub fn new(question: &ImageQuestion<'_>, decision: ImageDecision, reason: &str) -> Self {
-        let ImageQuestion { kind, namespace, name, container, .. } = question;
+        let container = question.container;
         let chart = question.chart_image.map_or("(no image)", str::trim);
         let arrow = match decision.image() {
             Some(image) => format!(" -> {image}"),
             None => String::new(),
         };
         let verb = decision.verb();
-        let workload = ObjectName { kind, namespace, name };
+        let workload = question.object_name();
         let warning = match &decision {
             ImageDecision::Pass { warning: Some(warning) } if warning != reason => {
                 format!("; warning: {warning}")
@@ -70,7 +72,13 @@ impl ImageVerdict {
         };
 
         let sentence = format!("{verb} {workload} {container} {chart}{arrow} ({reason}{warning})");
-        Self { decision, sentence: one_line(&sentence), warnings: Vec::new(), is_accepted: false }
+        Self {
+            decision,
+            sentence: one_line(&sentence),
+            warnings: Vec::new(),
+            is_accepted: false,
+            refusal: None,
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::{
     NamedValue as _,
-    annotations::{AnnotationKey, Hooks, Mode},
+    annotations::{AnnotationKey, Mode},
 };
 use belay_workload::{
     AppliedContainers, WorkloadKind,
@@ -25,15 +25,14 @@ use belay_workload::{
     version::Version,
 };
 
-pub use self::overrides::Override;
+use self::application::Application;
 pub(crate) use self::product::are_siblings;
-use self::{application::Application, skew::Advice};
 use super::{
-    Applier,
     chart::{Chart, ChartWorkload, Runs},
-    kept::{KeptImage, KeptIndex},
+    kept::KeptImage,
+    kept_index::KeptIndex,
     parse_image,
-    refusal::Refusal,
+    problem::{Annotation, Harm, Problem, Way},
 };
 
 /// What a hint is about, with the worst first.
@@ -60,8 +59,7 @@ pub struct Hint {
     pub topic: Topic,
     /// Such as `Deployment shop/web`.
     pub workload: String,
-    pub problem: String,
-    pub fix: String,
+    pub problem: Problem,
     /// Whether it rests on a guess, or on something that the user may have accepted.
     pub is_note: bool,
     /// Whether `belay` refuses the chart for it.
@@ -73,31 +71,27 @@ pub struct Hint {
 struct HintCause<'h> {
     topic: Topic,
     workload: &'h str,
-    /// Absent if the text names images or hooks, because those change with each version.
-    problem: Option<&'h str>,
+    /// Absent if it names images or hooks, because those change with each version.
+    harm: Option<&'h Harm>,
 }
 
 impl Hint {
-    fn new(topic: Topic, workload: &ChartWorkload, problem: String, fix: String) -> Self {
-        let workload = workload.to_string();
-        Self { topic, workload, problem, fix, is_note: false, is_refused: false }
+    fn new(topic: Topic, workload: &ChartWorkload, harm: Harm, ways: Vec<Way>) -> Self {
+        let problem = Problem::of_workload(workload, harm, ways);
+        Self { topic, workload: workload.to_string(), problem, is_note: false, is_refused: false }
     }
 
     fn cause(&self) -> HintCause<'_> {
-        let problem = match self.topic {
+        let harm = match self.topic {
             Topic::OtherProduct | Topic::SkippedHook | Topic::OutOfReach => None,
-            _ => Some(self.problem.as_str()),
+            _ => Some(&self.problem.harm),
         };
-        HintCause { topic: self.topic, workload: &self.workload, problem }
+        HintCause { topic: self.topic, workload: &self.workload, harm }
     }
 
     /// Whether its fix makes the parts of an application run one version.
     fn ends_a_skew(&self) -> bool {
         matches!(self.topic, Topic::Ungrouped | Topic::LeftOut | Topic::OutOfReach)
-    }
-
-    fn to_advice(&self) -> Advice {
-        Advice { is_harmful: false, sentence: Refusal::from(self.clone()).to_string() }
     }
 }
 
@@ -129,14 +123,14 @@ impl<'a> Chart<'a> {
         let source_images = self.source_images();
         for workload in self.workloads.iter().filter(|workload| workload.runs == Runs::Always) {
             if workload.setting(AnnotationKey::Repo).is_none() {
-                hints.extend(self.missing_repo_hint(workload));
-            } else if let Some(hint) = self.other_product_hint(workload, &source_images) {
+                hints.extend(missing_repo_hint(workload));
+            } else if let Some(hint) = other_product_hint(workload, &source_images) {
                 hints.push(hint);
             } else if workload.is_followable() {
                 hints.extend(self.invalid_setting_hints(workload));
                 followed.push(workload);
             } else {
-                hints.extend(self.never_followed_hint(workload));
+                hints.push(never_followed_hint(workload));
             }
         }
 
@@ -145,15 +139,15 @@ impl<'a> Chart<'a> {
         Review { hints, applications }
     }
 
-    /// Builds the messages for Helm's log: the `overrides`, the parts that run another version than
+    /// Collects the problems for Helm's log: the `overrides`, the parts that run another version than
     /// `kept`, and the hints that did not yet apply to the `earlier` revision. `earlier` is called
     /// only if there are hints.
     pub fn build_advice(
         self,
         kept: &[KeptImage],
-        overrides: Vec<Override<'_>>,
+        overrides: Vec<Problem>,
         earlier: impl FnOnce() -> Vec<ChartWorkload>,
-    ) -> Vec<Advice> {
+    ) -> Vec<Problem> {
         let Review { mut hints, applications } = self.review();
         let earlier_hints = if hints.is_empty() {
             Vec::new()
@@ -163,12 +157,8 @@ impl<'a> Chart<'a> {
         let known_causes: BTreeSet<_> = earlier_hints.iter().map(Hint::cause).collect();
         hints.sort_by_key(|hint| hint.topic);
 
-        let mut messages = Vec::new();
-        let mut with_override = BTreeSet::new();
-        for Override { image, warning, is_harmful, .. } in overrides {
-            with_override.insert(image.object_name());
-            messages.push(Advice { is_harmful, sentence: warning });
-        }
+        let with_override: BTreeSet<_> =
+            overrides.iter().map(|problem| problem.subject.object_name()).collect();
         let overridden = applications.iter().filter(|application| {
             application
                 .parts
@@ -181,17 +171,16 @@ impl<'a> Chart<'a> {
         let kept = &KeptIndex::new(kept);
         let mut skews: BTreeMap<_, _> = applications
             .iter()
-            .filter_map(|found| {
-                Some((found.main_workload.to_string(), skew::describe(found, kept)?))
-            })
+            .filter_map(|found| Some((found.main_workload.to_string(), skew::find(found, kept)?)))
             .collect();
         let skewed: BTreeSet<_> = skews.keys().cloned().collect();
 
+        let mut problems = overrides;
         for hint in &hints {
             let fixes_skew = skewed.contains(&hint.workload) && hint.ends_a_skew();
             if !fixes_skew {
                 if !known_causes.contains(&hint.cause()) {
-                    messages.push(hint.to_advice());
+                    problems.push(hint.problem.clone());
                 }
                 continue;
             }
@@ -201,37 +190,17 @@ impl<'a> Chart<'a> {
             if hint.topic == Topic::OutOfReach && overridden.contains(&hint.workload) {
                 // Helm has given those parts the chart's version, and the override says how the
                 // rest gets there. A second step would contradict it.
-                messages.extend(skew);
+                problems.extend(skew);
             } else {
-                messages
-                    .push(skew.map_or_else(|| hint.to_advice(), |skew| skew.with_fix(&hint.fix)));
+                let ways = hint.problem.ways.clone();
+                problems.push(Problem { ways, ..skew.unwrap_or_else(|| hint.problem.clone()) });
             }
         }
 
         // The chart's settings are right for these, and `belay` cannot see the operator's.
-        let fix = "`kubectl release doctor` checks whether the operator follows them";
-        messages.extend(skews.into_values().map(|skew| skew.with_fix(fix)));
-        messages
-    }
-
-    fn missing_repo_hint(self, workload: &ChartWorkload) -> Option<Hint> {
-        let has_range = workload.setting(AnnotationKey::Range).is_some();
-        if !has_range {
-            return None;
-        }
-
-        let range = self.prefix.key(AnnotationKey::Range);
-        let repo = self.prefix.key(AnnotationKey::Repo);
-        let problem = format!("it has {range} but no {repo}, so Belay does not follow it");
-        Some(Hint::new(Topic::InvalidSetting, workload, problem, format!("Add {repo}")))
-    }
-
-    fn never_followed_hint(self, workload: &ChartWorkload) -> Option<Hint> {
-        let problem = describe_kind_limit(&workload.kind)?;
-        let repo = self.prefix.key(AnnotationKey::Repo);
-        let fix =
-            format!("It gets only the {}'s image, so remove {repo} from it", self.applier.source());
-        Some(Hint::new(Topic::Kind, workload, problem, fix))
+        let unexplained = skews.into_values();
+        problems.extend(unexplained.map(|skew| Problem { ways: vec![Way::RunDoctor], ..skew }));
+        problems
     }
 
     fn invalid_setting_hints(self, workload: &ChartWorkload) -> Vec<Hint> {
@@ -257,7 +226,10 @@ impl<'a> Chart<'a> {
             ParsedAnnotations::Followed { settings } => settings.gate_problems,
         };
 
-        let hint = |problem, fix| Hint::new(Topic::InvalidSetting, workload, problem, fix);
+        let hint = |description, way| {
+            let harm = Harm::InvalidSetting { description };
+            Hint::new(Topic::InvalidSetting, workload, harm, vec![way])
+        };
         let container_key = self.prefix.key(AnnotationKey::Container);
         let names = workload.settings.keys().map(String::as_str);
         let unknown = annotations::unknown_annotations(self.prefix, names);
@@ -270,20 +242,16 @@ impl<'a> Chart<'a> {
             // A mistake with kubectl stops updates, and must not stop the pipeline as well.
             let name = self.prefix.strip(&problem.key).unwrap_or_default();
             if is_certain && !workload.set_by_hand.contains(name) {
-                let fix = format!("Correct that in {}", self.applier.place_of_settings());
-                hints.push(Hint { is_refused: true, ..hint(problem.to_string(), fix) });
+                hints.push(Hint {
+                    is_refused: true,
+                    ..hint(problem.to_string(), Way::CorrectChart)
+                });
                 continue;
             }
 
-            let mut fix = "Correct that".to_owned();
-            if problem.key == container_key
-                && let Some(likely) = likely_containers(workload)
-            {
-                let example = self.annotation_line(AnnotationKey::Container, &likely);
-                fix = format!("{fix}, for example with {example}");
-            }
-            fix.push_str(". Until then Belay does not update it");
-            hints.push(hint(problem.to_string(), fix));
+            let likely = likely_containers(workload).filter(|_| problem.key == container_key);
+            let example = likely.map(|value| Annotation { key: AnnotationKey::Container, value });
+            hints.push(hint(problem.to_string(), Way::CorrectSetting { example }));
         }
         hints
     }
@@ -312,103 +280,69 @@ impl<'a> Chart<'a> {
         source_images
     }
 
-    /// Finds a workload whose settings follow a source that none of its images comes from. That
-    /// happens when a chart gives the same annotations to an application and to its database.
-    fn other_product_hint(
-        self,
-        workload: &ChartWorkload,
-        source_images: &BTreeMap<&str, ImageRef>,
-    ) -> Option<Hint> {
-        let repo = workload.setting(AnnotationKey::Repo)?;
-        let source_image = source_images.get(repo);
-        let choice = workload.container_choice();
-        let expected = choice.repository().or(source_image.map(ImageRef::repository))?;
-        let images =
-            workload.containers.iter().filter_map(|container| parse_image(&container.image));
-
-        // One source may build several images, but then they have the same version.
-        let runs_image_of_source = images.clone().any(|image| {
-            image.repository().is_mirror_ignoring_prefix(expected)
-                || source_image
-                    .is_some_and(|source| release_numbers(source) == release_numbers(&image))
-        });
-        if runs_image_of_source {
-            return None;
-        }
-
-        let other = followed_image(workload).or_else(|| images.clone().next())?;
-        let problem = format!("its settings follow {repo}, but it runs {other}");
-        let line = self.annotation_line(AnnotationKey::Image, other.repository().spelled());
-        if source_image.is_none() {
-            let fix = format!(
-                "If that is a copy of the same product, set {line}. Otherwise remove the settings"
-            );
-            return Some(Hint::new(Topic::OtherProduct, workload, problem, fix));
-        }
-
-        // If the user pasted that line into annotations that all workloads share, it would break
-        // the others.
-        let place = match self.applier {
-            Applier::Helm => ", each in its own podAnnotations",
-            Applier::Kubectl => "",
-        };
-        let fix = format!(
-            "It would get the application's tags, or hold up its group. Give the settings only to \
-             the application's workloads{place}. If that source does release this image, give only \
-             this workload {line}"
-        );
-        // A tag pattern selects one of several products, each with versions of its own. And two
-        // images of one source differ too, once only one of them has been rolled back.
-        let is_refused = workload.is_followable()
-            && !workload.is_updated
-            && workload.setting(AnnotationKey::Mode) != Some(Mode::Observe.as_str())
-            && workload.setting(AnnotationKey::TagPattern).is_none();
-        Some(Hint { is_refused, ..Hint::new(Topic::OtherProduct, workload, problem, fix) })
-    }
-
-    /// Describes the hooks and Jobs that Belay's updates would skip, if there are any.
+    /// Finds the hooks and Jobs that Belay's updates would skip. In the mode `manual`, the operator
+    /// starts no update, and `kubectl release deploy` refuses a version that needs them.
     pub fn skipped_hook_hint(self, workload: &'a ChartWorkload) -> Option<Hint> {
         let skipped = self.find_skipped(workload);
-        if skipped.is_empty() {
+        if skipped.is_empty() || workload.is_manual() {
             return None;
         }
 
-        let names: Vec<_> = skipped.iter().map(|hook| hook.short_name()).collect();
-        let names = names.join(" and ");
+        let names = skipped.iter().map(|hook| hook.short_name()).collect();
         let are_hooks = skipped.iter().all(|hook| hook.runs == Runs::AtUpgrades);
-        let noun = if are_hooks { "hook" } else { "Job" };
-        let plural = if skipped.len() == 1 { "" } else { "s" };
+        let ways = workload.ways_to_say_who_migrates(are_hooks);
+        Some(Hint::new(Topic::SkippedHook, workload, Harm::SkippedHooks { names, are_hooks }, ways))
+    }
+}
 
-        let problem = if are_hooks {
-            format!(
-                "Belay does not run hooks, so its updates start a new version without the Helm \
-                 hook{plural} {names}"
-            )
-        } else {
-            format!(
-                "Belay's updates change only the image, so they start a new version without \
-                 {names}, which an upgrade runs"
-            )
-        };
-        let fix = self.how_to_say_who_migrates(workload, noun, plural);
-        Some(Hint::new(Topic::SkippedHook, workload, problem, fix))
+fn missing_repo_hint(workload: &ChartWorkload) -> Option<Hint> {
+    workload.setting(AnnotationKey::Range)?;
+    Some(Hint::new(Topic::InvalidSetting, workload, Harm::MissingRepo, vec![Way::AddRepo]))
+}
+
+fn never_followed_hint(workload: &ChartWorkload) -> Hint {
+    let harm = Harm::NeverFollowed { kind: workload.kind.clone() };
+    Hint::new(Topic::Kind, workload, harm, vec![Way::RemoveRepo])
+}
+
+/// Finds a workload whose settings follow a source that none of its images comes from. That
+/// happens when a chart gives the same annotations to an application and to its database.
+fn other_product_hint(
+    workload: &ChartWorkload,
+    source_images: &BTreeMap<&str, ImageRef>,
+) -> Option<Hint> {
+    let repo = workload.setting(AnnotationKey::Repo)?;
+    let source_image = source_images.get(repo);
+    let choice = workload.container_choice();
+    let expected = choice.repository().or(source_image.map(ImageRef::repository))?;
+    let images = workload.containers.iter().filter_map(|container| parse_image(&container.image));
+
+    // One source may build several images, but then they have the same version.
+    let runs_image_of_source = images.clone().any(|image| {
+        image.repository().is_mirror_ignoring_prefix(expected)
+            || source_image.is_some_and(|source| release_numbers(source) == release_numbers(&image))
+    });
+    if runs_image_of_source {
+        return None;
     }
 
-    /// Lists the settings that say who migrates. `noun` is what the chart may migrate with.
-    pub(crate) fn how_to_say_who_migrates(
-        self,
-        workload: &ChartWorkload,
-        noun: &str,
-        plural: &str,
-    ) -> String {
-        format!(
-            "If a {noun} migrates data, {}. Or copy its spec into a suspended CronJob, and name \
-             that in {}. If no version needs the {noun}{plural}, add {}",
-            self.how_to_deploy_with_helm(workload),
-            self.prefix.key(AnnotationKey::Before),
-            self.annotation_line(AnnotationKey::Hooks, Hooks::Skip.as_str()),
-        )
+    let other = followed_image(workload).or_else(|| images.clone().next())?;
+    let harm = Harm::OtherProduct { source: repo.to_owned(), image: other.to_string() };
+    let name_image = Way::NameImage { repository: other.repository().spelled().to_owned() };
+    // No other workload runs the source's image, so this is probably a renamed copy.
+    if source_image.is_none() {
+        let ways = vec![name_image, Way::NarrowSettings];
+        return Some(Hint::new(Topic::OtherProduct, workload, harm, ways));
     }
+
+    // A tag pattern selects one of several products, each with versions of its own. And two
+    // images of one source differ too, once only one of them has been rolled back.
+    let is_refused = workload.is_followable()
+        && !workload.is_updated
+        && workload.setting(AnnotationKey::Mode) != Some(Mode::Observe.as_str())
+        && workload.setting(AnnotationKey::TagPattern).is_none();
+    let ways = vec![Way::NarrowSettings, name_image];
+    Some(Hint { is_refused, ..Hint::new(Topic::OtherProduct, workload, harm, ways) })
 }
 
 fn followed_image(workload: &ChartWorkload) -> Option<ImageRef> {
@@ -454,7 +388,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::chart::tests::workloads;
+    use crate::{Applier, chart::tests::workloads, message::tests::to_line, problem::Addition};
 
     /// See [`workloads`] for the notation. Each expected hint has its topic and some of its words.
     #[rstest]
@@ -483,16 +417,16 @@ mod tests {
     #[case::two_images_of_one_release("Deployment ui @repo=acme/till c=ui:v4.0; Deployment web @repo=acme/till app=:4.0", &[])]
     #[case::a_companion_image(
         "Deployment web FOLLOW app=:4.0; Deployment stream FOLLOW app=till-stream:4.0",
-        &[(Topic::Ungrouped, "annotations to stream, web: `belay.dev/group: till`")],
+        &[(Topic::Ungrouped, "add to stream, web: `belay.dev/group: till`")],
     )]
     #[case::a_hook("Deployment web FOLLOW app=:4.0; hook schema run=:4.0", &[(Topic::SkippedHook, "hook Job schema")])]
-    #[case::a_hook_in_the_mode_manual("Deployment web FOLLOW @mode=manual app=:4.0; hook schema run=:4.0", &[(Topic::SkippedHook, "migrates data, let Helm deploy each version")])]
+    #[case::a_hook_in_the_mode_manual("Deployment web FOLLOW @mode=manual app=:4.0; hook schema run=:4.0", &[])]
     #[case::a_worker_in_the_mode_manual("Deployment web FOLLOW @mode=manual app=:4.0; Deployment worker app=:4.0", &[(Topic::Ungrouped, "`belay.dev/mode: manual`")])]
     #[case::a_hook_of_another_image("Deployment web FOLLOW app=:4.0; hook wait run=:tools", &[])]
     #[case::a_migration("Deployment web FOLLOW @before=schema app=:4.0; CronJob schema run=:4.0; hook schema run=:4.0", &[])]
     #[case::a_worker(
         "Deployment web FOLLOW app=:4.0; Deployment worker app=:4.0",
-        &[(Topic::Ungrouped, "to web, worker: `belay.dev/group: till`; to worker: `belay.dev/repo: oci://r.example/till`, `belay.dev/range: ^4`")],
+        &[(Topic::Ungrouped, "to web, worker: `belay.dev/group: till`. And add to worker: `belay.dev/repo: oci://r.example/till`. And add to worker: `belay.dev/range: ^4`")],
     )]
     #[case::followed_apart("Deployment web FOLLOW app=:4.0; Deployment worker FOLLOW app=:4.0", &[(Topic::Ungrouped, "Deployment worker")])]
     #[case::a_group("Deployment web FOLLOW @group=g app=:4.0; Deployment worker FOLLOW @group=g app=:4.0", &[])]
@@ -500,7 +434,7 @@ mod tests {
     #[case::another_image_of_the_product("Deployment web FOLLOW app=:4.0; Deployment jobs app=r.example/till-jobs:4.0", &[(Topic::Ungrouped, "Deployment jobs")])]
     #[case::in_the_same_pod("Deployment web FOLLOW app=:4.0 ctl=r.example/ctl:4.0", &[(Topic::LeftOut, "to web: `belay.dev/container: app,ctl`")])]
     #[case::in_an_argument("Deployment web FOLLOW app=:4.0 --image=r.example/agent:4.0", &[(Topic::OutOfReach, "r.example/agent in an argument of Deployment web")])]
-    #[case::in_a_daemon_set("Deployment web FOLLOW app=:4.0; DaemonSet node app=r.example/node:4.0", &[(Topic::OutOfReach, "add `belay.dev/approval: minor`")])]
+    #[case::in_a_daemon_set("Deployment web FOLLOW app=:4.0; DaemonSet node app=r.example/node:4.0", &[(Topic::OutOfReach, "`belay.dev/approval: minor`")])]
     #[case::a_listed_container("Deployment web FOLLOW @container=app app=:4.0 ctl=r.example/ctl:4.0", &[])]
     #[case::in_a_hook("Deployment web FOLLOW app=:4.0; hook schema run=r.example/schema:4.0", &[(Topic::OutOfReach, "to Job schema"), (Topic::SkippedHook, "hook Job schema")])]
     #[case::a_job_for_each_version("Deployment web FOLLOW app=:4.0; Job schema-4.0 run=:4.0", &[(Topic::SkippedHook, "without Job schema-4.0, which an upgrade runs")])]
@@ -531,32 +465,24 @@ mod tests {
         let hints = review.find_hints();
         assert_eq!(hints.len(), expected.len(), "{hints:#?}");
         for (hint, (topic, words)) in hints.iter().zip(expected) {
-            let text = format!("{}. {}", hint.problem, hint.fix);
+            let text = to_line(&hint.problem);
             assert!(hint.topic == *topic && text.contains(words), "{hint:#?}");
         }
 
         let advice = review.build_advice(&[], Vec::new(), Vec::new);
         assert_eq!(advice.len(), expected.len(), "{advice:#?}");
         assert!(advice.iter().all(|advice| !advice.is_harmful), "{advice:#?}");
-        assert!(advice.iter().all(|advice| !advice.sentence.contains("?.")), "{advice:#?}");
+        assert!(advice.iter().all(|advice| !to_line(advice).contains("?.")), "{advice:#?}");
         let earlier = chart.replace("4.0", "3.9").replace("hook schema", "hook schema-39");
         assert_eq!(review.build_advice(&[], Vec::new(), || workloads(&earlier).to_vec()), []);
     }
 
-    /// Adds the annotations of a message to the workloads that it names.
-    fn paste(message: &str, workloads: &mut [ChartWorkload]) {
-        let (_, additions) = message.split_once("add these annotations to ").unwrap();
-        let additions = additions.split("`. ").next().unwrap();
-        for addition in additions.split("; to ") {
-            let (names, lines) = addition.split_once(": ").unwrap();
-            let names: Vec<_> = names.split(", ").collect();
-            for line in lines.split('`').skip(1).step_by(2) {
-                let (key, value) = line.trim_start_matches("belay.dev/").split_once(": ").unwrap();
-                for workload in
-                    workloads.iter_mut().filter(|workload| names.contains(&&*workload.name))
-                {
-                    workload.settings.insert(key.to_owned(), value.trim_matches('"').to_owned());
-                }
+    /// Adds the annotations that a problem advises to the workloads that it names.
+    fn paste(problem: &Problem, workloads: &mut [ChartWorkload]) {
+        let Way::MoveTogether(additions) = &problem.ways[0] else { panic!("{problem:?}") };
+        for Addition { annotation, workloads: names } in additions {
+            for workload in workloads.iter_mut().filter(|workload| names.contains(&workload.name)) {
+                workload.settings.insert(annotation.key.to_string(), annotation.value.clone());
             }
         }
     }
@@ -595,7 +521,7 @@ mod tests {
         let (advice, worse) = messages.split_last().unwrap();
 
         let mut pasted = workloads.to_vec();
-        paste(&advice.sentence, &mut pasted);
+        paste(advice, &mut pasted);
         let workloads = pasted.into();
 
         let hints = Chart {
@@ -612,6 +538,6 @@ mod tests {
         let settings = members.map(|member| {
             [AnnotationKey::Group, AnnotationKey::Approval].map(|key| member.setting(key))
         });
-        assert_eq!(settings.collect::<BTreeSet<_>>().len(), 1, "{}", advice.sentence);
+        assert_eq!(settings.collect::<BTreeSet<_>>().len(), 1, "{advice:?}");
     }
 }

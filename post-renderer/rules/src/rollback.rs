@@ -16,16 +16,17 @@ use serde_json::{Value, json};
 pub use self::{
     stale::{StaleCount, StaleField, StaleRevision},
     way_back::{
-        ReplacedImage, how_to_delete, how_to_go_back, how_to_go_back_by_upgrade, how_to_prepare,
-        how_to_restore, how_to_undo_despite_conflict, last_healthy_image,
+        ReplacedImage, how_to_delete, how_to_go_back, how_to_go_back_by_upgrade, how_to_restore,
+        how_to_undo_despite_conflict, last_healthy_image,
     },
 };
 use super::{
-    ApplyMode, Comparison, FetchError, OwnershipError, Settings,
+    ApplyMode, Comparison, FetchError, ObjectName, OwnershipError, Settings,
     chart_value::ChartValue,
     history::PreviousObject,
     item_index,
     object::{enclosing_items, is_image_field, items, kind_and_name, namespace_or, set_field},
+    problem::{Harm, Problem},
     replicas,
 };
 
@@ -78,8 +79,9 @@ fn stripped_with_comment(previous: PreviousObject<'_>) -> impl Iterator<Item = &
 /// What an upgrade does to an object with [stripped fields](stripped_fields).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Danger {
-    /// False if it depends on what a hook does, or on something that could not be read.
-    pub is_certain: bool,
+    /// Set if this upgrade certainly causes the loss. It is not certain if it depends on what a
+    /// hook does, or on something that could not be read.
+    pub certain_loss: Option<Problem>,
     /// Whether the rollback would lose the fields without this upgrade too. Refusing the upgrade
     /// then saves nothing.
     pub is_older: bool,
@@ -88,6 +90,16 @@ pub struct Danger {
     /// What the upgrade removes, if that is the whole cause.
     pub removal: Option<Removal>,
     pub sentence: String,
+}
+
+/// How an upgrade makes a rollback lose a stripped field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LossCause {
+    Deleted,
+    Replaced,
+    ClientSide,
+    /// The upgrade writes the field, so that only Helm owns it.
+    GivenBack,
 }
 
 /// What a rollback would have to create again, but without an image.
@@ -101,8 +113,8 @@ pub enum Removal {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemovedWorkload {
     /// As kubectl names it, such as `deployment/web`.
-    resource: String,
-    namespace: String,
+    pub(crate) resource: String,
+    pub(crate) namespace: String,
 }
 
 /// Two dry runs that show whether [fields that stay](Upgrade::find_left_behind) fail an upgrade.
@@ -149,12 +161,16 @@ impl Upgrade<'_> {
 
         let mut lost = stripped_fields(self.previous);
         let mut is_older = false;
+        let mut own_cause = None;
         let (is_certain, cause) = match self.find_loss(live, &mut lost, settings) {
             Ok(Some(_)) if self.is_only_helms(&lost, settings) => {
                 is_older = true;
                 (true, "an earlier upgrade has given it back to Helm".to_owned())
             }
-            Ok(Some(cause)) => (true, cause.to_owned()),
+            Ok(Some(cause)) => {
+                own_cause = Some(cause);
+                (true, cause.describe().to_owned())
+            }
             Ok(None) if settings.objects_may_be_deleted => {
                 // `find_loss` has emptied the list, but a deleted object loses every stripped
                 // field.
@@ -169,7 +185,12 @@ impl Upgrade<'_> {
         let record = self.previous.record();
         let (kind, name) = kind_and_name(object);
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or(&record.namespace);
-        let object = format!("{kind} {namespace}/{name}");
+        let object = ObjectName { kind, namespace, name };
+        let certain_loss = own_cause.map(|cause| {
+            let field = lost.first().filter(|_| !lost.iter().any(is_image_field)).cloned();
+            let harm = Harm::RollbackFails { revision: record.revision, field, cause };
+            Problem::new(object, harm, Vec::new())
+        });
 
         let is_only_a_count = lost == [replicas::path()];
         let loss = if is_only_a_count {
@@ -187,7 +208,7 @@ impl Upgrade<'_> {
             if is_certain { "would" } else { "may" },
         );
         let removal = self.find_removal(&lost);
-        Some(Danger { is_certain, is_older, is_only_a_count, removal, sentence })
+        Some(Danger { certain_loss, is_older, is_only_a_count, removal, sentence })
     }
 
     fn find_removal(self, lost: &[FieldPath]) -> Option<Removal> {
@@ -267,14 +288,10 @@ impl Upgrade<'_> {
         live: Result<&Value, &FetchError>,
         lost: &mut Vec<FieldPath>,
         settings: &Settings,
-    ) -> Result<Option<&'static str>, UnknownObject> {
+    ) -> Result<Option<LossCause>, UnknownObject> {
         let live = live.map_err(FetchError::clone)?;
         let Some(next) = self.next else {
-            return Ok(if survives_removal(live) {
-                None
-            } else {
-                Some("this upgrade deletes the object")
-            });
+            return Ok(if survives_removal(live) { None } else { Some(LossCause::Deleted) });
         };
 
         let comparison = Comparison::new(next, live.clone())?;
@@ -283,11 +300,11 @@ impl Upgrade<'_> {
         Ok(if lost.is_empty() {
             None
         } else if settings.force_replace && self.rolls_back_client_side {
-            Some("a rollback with --force-replace (--force) would write the object without it")
+            Some(LossCause::Replaced)
         } else if self.rolls_back_client_side {
-            Some("the rollback would use client-side apply")
+            Some(LossCause::ClientSide)
         } else {
-            Some("this upgrade gives it back to Helm")
+            Some(LossCause::GivenBack)
         })
     }
 

@@ -4,11 +4,14 @@
 //! rolling out or crashes, a correct upgrade times out, and its author looks for the fault in the
 //! chart.
 
-use belay_api::shell::quote;
 use belay_workload::{Spec, WorkloadKind};
 use serde::Deserialize;
 
-use super::{Settings, kept::KeptImage, tag_of};
+use super::{
+    kept::KeptImage,
+    problem::{Harm, Problem, Request, Way},
+    tag_of,
+};
 
 /// The status of a Deployment or a StatefulSet.
 #[derive(Debug, Default, Deserialize)]
@@ -36,7 +39,7 @@ struct Condition {
 }
 
 /// The state of a workload's pods.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rollout {
     /// All are available, or there is nothing to wait for.
     Settled,
@@ -75,22 +78,14 @@ impl Rollout {
     }
 
     /// Says that Helm may wait in vain for the version that is kept, if it may.
-    pub fn describe(self, kept: &KeptImage, settings: &Settings) -> Option<String> {
-        let state = match self {
-            Self::Settled => return None,
-            Self::Unfinished => "is still rolling out or is crashing",
-            Self::LacksPods => "has pods that are not available, and may be crashing",
-        };
-        let target = quote(kept.target.as_deref()?);
-        let why = format!("release why {target} -n {}", quote(&kept.namespace));
+    pub fn to_problem(self, kept: &KeptImage) -> Option<Problem> {
+        if self == Self::Settled {
+            return None;
+        }
 
-        Some(format!(
-            "{}: the version that belay keeps, {}, {state}. So `--wait` and `--atomic` may fail \
-             through no fault of the chart; see `{}`",
-            kept.workload_name(),
-            tag_of(&kept.live).unwrap_or_else(|| kept.live.clone()),
-            settings.cluster_flags.kubectl(why),
-        ))
+        let why = Way::ask_operator(Request::Why, kept.target.as_deref()?, &kept.namespace);
+        let version = tag_of(&kept.live).unwrap_or_else(|| kept.live.clone());
+        Some(kept.to_problem(Harm::UnreadyVersion { version, rollout: self }, vec![why]))
     }
 }
 

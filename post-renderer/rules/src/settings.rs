@@ -37,6 +37,8 @@ pub enum Mode {
 pub struct Settings {
     /// Only messages depend on this.
     pub applier: Applier,
+    /// Whether Helm is part of another program, such as OpenTofu. Only messages depend on this.
+    pub is_helm_embedded: bool,
     pub mode: Mode,
     pub apply: ApplyMode,
     /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
@@ -83,6 +85,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             applier: Applier::Helm,
+            is_helm_embedded: false,
             mode: Mode::Auto,
             apply: ApplyMode::Unknown,
             force_replace: false,

@@ -20,7 +20,7 @@ pub enum ConfigError {
     /// One of belay's options points to a different server or namespace than Helm's default.
     #[error(
         "use {setting} {ours}: Helm, which has no such option on its command line, applies to \
-         {helms}; leave the option out, or give it to Helm too"
+         {helms}"
     )]
     DiffersFromHelm {
         /// "the API server" or "the namespace".

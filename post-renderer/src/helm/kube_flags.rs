@@ -15,7 +15,7 @@ pub struct KubeFlags {
     #[arg(short, long, value_name = "NS", env = "BELAY_NAMESPACE")]
     pub namespace: Option<String>,
 
-    /// The kubeconfig context; an empty value selects the current one
+    /// The kubeconfig context. An empty value selects the current one
     #[arg(long, value_name = "C", env = "BELAY_KUBE_CONTEXT")]
     pub kube_context: Option<String>,
 

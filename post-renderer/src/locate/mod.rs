@@ -95,10 +95,7 @@ pub struct Location {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LocateError {
     /// Two sources disagree about a setting.
-    #[error(
-        "{setting}: {ours} says {our_value}, but {helms} says {helms_value}; belay must look where \
-         Helm applies, so make them agree or leave {ours} out"
-    )]
+    #[error("{setting}: {ours} says {our_value}, but {helms} says {helms_value}")]
     Contradiction {
         /// The setting, as the message names it.
         setting: &'static str,
@@ -109,7 +106,7 @@ pub enum LocateError {
         helms_value: String,
     },
     /// No source gives the setting.
-    #[error("{setting} is unknown: {why}; add `{add}` to belay's arguments")]
+    #[error("{setting} is unknown: {why}")]
     Unknown {
         setting: &'static str,
         why: String,

@@ -135,7 +135,7 @@ fn a_token_is_compared_but_never_shown() {
 #[case::a_hidden_parent(
     hidden(),
     LocationOptions::default(),
-    "cannot be read: it is not visible on this platform; add `--kube-context NAME`"
+    "cannot be read: it is not visible on this platform"
 )]
 #[case::no_namespace(
     shell(),

@@ -1,4 +1,5 @@
-//! `belay`'s options. The comments on [`Cli`] and on its values are the text of `--help`.
+//! `belay`'s options. The comments on [`Cli`] and on its values are the text of the reference.
+//! `--help` has only the first sentence of each, so that it fits on two screens.
 
 use std::{env, ffi::OsString, path::PathBuf, time::Duration};
 
@@ -9,7 +10,7 @@ use belay_render_rules::{
     owners::{self, KeepField},
 };
 use clap::{
-    Arg, CommandFactory as _, FromArgMatches as _, Parser, ValueEnum,
+    Arg, ArgAction, Command, CommandFactory as _, FromArgMatches as _, Parser, ValueEnum,
     builder::{BoolishValueParser, Resettable, TypedValueParser as _},
     parser::ValueSource,
 };
@@ -26,7 +27,17 @@ const USAGE: &str = "helm upgrade RELEASE CHART --post-renderer belay [--post-re
 /// clap's usual order, except that the usage comes first.
 const HELP: &str = "{usage-heading} {usage}\n\n{about-with-newline}\n{all-args}{after-help}";
 
+/// What `--help` says in place of the description.
+const SUMMARY: &str = "Stops Helm from resetting an image that an operator owns, or replicas that an \
+    autoscaler sets. It usually needs no options. To set up or roll back an application, use \
+    `kubectl release`.";
+
 /// The end of `--help`.
+const MORE: &str = "Helm's other --kube-* options work too. Each option has a variable, such as \
+    BELAY_MODE. Exit codes: 0 success; 1 refused or failed; 2 wrong usage. The details, and what \
+    belay writes to the cluster, are in Belay's docs/reference/belay.md.";
+
+/// What the reference says after the description.
 const WRITES: &str = "belay adds the annotation belay.dev/checked to each workload that Belay \
     follows, and the operator's first update waits for it. Under Helm 3, belay may repeat Helm's \
     command as a dry run, to see the chart's hooks. During an install or upgrade, belay also patches the workloads that Belay \
@@ -56,11 +67,18 @@ const RUN: &str = "The run and its report";
 #[command(help_template = HELP, after_long_help = WRITES)]
 #[command(long_version = belay_connect::build::long_version())]
 pub struct Cli {
-    /// What to do with an image that an operator owns
-    #[arg(long, value_enum, default_value_t = Mode::Auto, env = "BELAY_MODE", help_heading = KEEP)]
+    /// How to keep an image that an operator owns
+    #[arg(
+        long,
+        value_enum,
+        value_name = "auto|preserve|strip",
+        default_value_t = Mode::Auto,
+        env = "BELAY_MODE",
+        help_heading = KEEP
+    )]
     pub mode: Mode,
 
-    /// A field manager whose images are kept; repeatable
+    /// Whose images to keep. It names a field manager, and is repeatable
     #[arg(
         long,
         value_name = "NAME",
@@ -71,7 +89,7 @@ pub struct Cli {
     )]
     pub owner: Vec<String>,
 
-    /// Which fields to keep, separated by commas
+    /// Which fields to keep, or all. Separate them with commas
     #[arg(
         long,
         value_enum,
@@ -82,9 +100,9 @@ pub struct Cli {
     )]
     pub fields: Vec<Fields>,
 
-    /// With --fields all: the field managers whose fields are kept; repeatable. "controllers" means
-    /// every manager except tools such as kubectl, Helm and GitOps controllers. "autoscalers" means
-    /// the controllers that use the scale subresource
+    /// With --fields all: whose to keep. It names a field manager, and is repeatable. "controllers"
+    /// means every manager except tools such as kubectl, Helm and GitOps controllers. "autoscalers"
+    /// means the controllers that use the scale subresource
     #[arg(
         long,
         value_name = "NAME",
@@ -96,9 +114,9 @@ pub struct Cli {
     )]
     pub keep_owner: Vec<String>,
 
-    /// With --fields all: keep a controller's value of this field even if the chart changes it, for
-    /// example because the chart generates a random value. Example: Secret/tls:.data. Repeat the
-    /// option, or separate fields with semicolons
+    /// With --fields all: keep it even if the chart changes it. The field then keeps a controller's
+    /// value, for example although the chart generates a random one. Example: Secret/tls:.data.
+    /// Repeat the option, or separate fields with semicolons
     #[arg(
         long,
         value_name = "KIND/NAME:.PATH",
@@ -118,7 +136,7 @@ pub struct Cli {
     )]
     pub annotation_prefix: AnnotationPrefix,
 
-    /// The Helm release; by default, the one on Helm's command line or the one that the live
+    /// The Helm release. By default, the one on Helm's command line or the one that the live
     /// objects belong to
     #[arg(long, value_name = "NAME", env = "BELAY_RELEASE", help_heading = LOCATION)]
     pub release: Option<String>,
@@ -126,11 +144,12 @@ pub struct Cli {
     #[command(flatten, next_help_heading = LOCATION)]
     kube: KubeFlags,
 
-    /// Whether Helm uses server-side apply; auto detects it from the input, Helm's command line or
-    /// the newest release record
+    /// Whether Helm uses server-side apply. The value auto detects it from the input, Helm's command
+    /// line or the newest release record
     #[arg(
         long,
         value_enum,
+        value_name = "true|false|auto",
         default_value_t = ServerSide::Auto,
         env = "BELAY_SERVER_SIDE",
         help_heading = LOCATION
@@ -141,10 +160,10 @@ pub struct Cli {
     #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER", help_heading = LOCATION)]
     pub expect_server: Option<String>,
 
-    /// Let the chart's images replace the running ones in this run, as plain Helm would. The
-    /// operator continues from that version, and treats a lower one as a rollback. An image goes
-    /// back to a lower version only if this upgrade changes its tag. With `=NAME` or `=KIND/NAME`,
-    /// accept only the image of that workload, whatever its tag; repeatable
+    /// Let the chart's images replace the running ones in this run. That is what plain Helm would
+    /// do. The operator continues from that version, and treats a lower one as a rollback. An image
+    /// goes back to a lower version only if this upgrade changes its tag. With `=NAME` or
+    /// `=KIND/NAME`, accept only the image of that workload, whatever its tag; repeatable
     #[arg(
         long,
         value_name = "WORKLOAD",
@@ -157,7 +176,7 @@ pub struct Cli {
     )]
     accept_image: Vec<String>,
 
-    /// Allow the chart to change the image's repository in this run
+    /// Let the chart change the image's repository in this run
     #[arg(
         long,
         env = "BELAY_ACCEPT_REPOSITORY",
@@ -166,7 +185,8 @@ pub struct Cli {
     )]
     pub accept_repository: bool,
 
-    /// Let a new version start in this run without the migration that `belay.dev/before` names
+    /// Let a new version start without its migration in this run. That is the migration which
+    /// `belay.dev/before` names
     #[arg(
         long,
         env = "BELAY_SKIP_MIGRATION",
@@ -184,7 +204,7 @@ pub struct Cli {
     )]
     pub offline: bool,
 
-    /// Contact no cluster and take the live objects from this file, as written by
+    /// Take the live objects from this file, and not from a cluster. It has the output of
     /// kubectl get deployments,statefulsets,daemonsets,cronjobs -o yaml --show-managed-fields
     #[arg(long, value_name = "FILE", env = "BELAY_LIVE", help_heading = RUN)]
     pub live: Option<PathBuf>,
@@ -208,6 +228,7 @@ pub struct Cli {
     #[arg(
         long,
         value_enum,
+        value_name = "text|json",
         default_value_t = Format::Text,
         env = "BELAY_REPORT",
         help_heading = RUN
@@ -223,7 +244,8 @@ pub struct Cli {
     )]
     pub explain: bool,
 
-    /// Do not repeat failures and warnings on Helm's standard error, or on the terminal
+    /// Do not repeat failures and warnings among Helm's messages. They do not go to the terminal
+    /// either
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
@@ -331,7 +353,7 @@ impl Cli {
         I: IntoIterator<Item = T>,
         T: Into<OsString>,
     {
-        let command = Self::command().mut_args(without_empty_variable);
+        let command = Self::runtime_command().mut_args(without_empty_variable);
         let mut matches =
             command.try_get_matches_from(arguments.into_iter().map(Into::<OsString>::into))?;
 
@@ -353,6 +375,17 @@ impl Cli {
         Ok(cli)
     }
 
+    /// The command with the short help, which both `-h` and `--help` print.
+    pub(crate) fn runtime_command() -> Command {
+        let help = Arg::new("help").short('h').long("help").help("Print help");
+        Self::command()
+            .about(SUMMARY)
+            .after_help(MORE)
+            .mut_args(with_short_help)
+            .disable_help_flag(true)
+            .arg(help.action(ArgAction::HelpShort).help_heading(None))
+    }
+
     pub fn keeps(&self, fields: Fields) -> bool {
         self.fields.contains(&fields) || self.fields.contains(&Fields::All)
     }
@@ -360,7 +393,7 @@ impl Cli {
     /// Interprets `--accept-image`. Besides names of workloads, it takes the values of a switch, as
     /// in `BELAY_ACCEPT_IMAGE=true`.
     pub(crate) fn accept_image(&self) -> AcceptImage {
-        let command = clap::Command::new("belay");
+        let command = Command::new("belay");
         let switch =
             |word: &str| BoolishValueParser::new().parse_ref(&command, None, word.as_ref());
         let values = &self.accept_image;
@@ -420,6 +453,16 @@ fn absolute(path: PathBuf) -> PathBuf {
     }
 }
 
+/// Leaves an option its first sentence, or hides it if it is one of Helm's that few people need.
+fn with_short_help(argument: Arg) -> Arg {
+    let id = argument.get_id().as_str();
+    let is_rare = id.starts_with("kube_") && id != "kube_context";
+
+    let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+    let sentence = help.split(". ").next().unwrap_or_default().to_owned();
+    argument.help(sentence).hide_env(true).hide_possible_values(true).hide_short_help(is_rare)
+}
+
 /// Treats an empty variable as unset, since CI pipelines often define them. The exception is the
 /// context, where empty means the current one.
 fn without_empty_variable(argument: Arg) -> Arg {
@@ -462,6 +505,13 @@ mod tests {
     #[test]
     fn the_command_is_consistent() {
         Cli::command().debug_assert();
+        Cli::runtime_command().debug_assert();
+    }
+
+    #[rstest]
+    fn the_help_fits_on_two_screens(#[values("-h", "--help")] option: &str) {
+        let help = Cli::parse_from(["belay", option]).unwrap_err().to_string();
+        assert!(help.lines().count() <= 48 && help.contains("--accept-image"), "{help}");
     }
 
     #[test]

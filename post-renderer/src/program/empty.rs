@@ -43,7 +43,7 @@ pub(super) fn output_for<'i>(
     if !is_helm_4 || context.parent.helm().is_some_and(may_be_helm_3) {
         return Err(RunError::EmptyInput);
     }
-    report.warn([RunError::EmptyInput.to_string()]);
+    report.warn([RunError::EmptyInput.to_message(report.applier)]);
     Ok(manifest.input)
 }
 

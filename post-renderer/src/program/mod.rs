@@ -18,7 +18,6 @@ use std::{
 };
 
 use belay_render_rules::Applier;
-use clap::CommandFactory as _;
 
 pub use self::process::{exit, output::FAILURE_LINE};
 use self::{
@@ -79,13 +78,9 @@ impl Context {
             && !self.cli.explain
     }
 
-    /// Whose user reads standard error. Whoever asks for the report gets it as Helm's users do.
+    /// Whose user reads the messages.
     fn applier(&self, manifest: &Manifest<'_>) -> Applier {
-        if self.is_pipe(manifest) && !self.cli.asks_for_report {
-            Applier::Kubectl
-        } else {
-            Applier::Helm
-        }
+        if self.is_pipe(manifest) { Applier::Kubectl } else { Applier::Helm }
     }
 
     /// Whether Helm may roll back by itself if the upgrade fails. A program that embeds Helm does
@@ -126,7 +121,7 @@ pub fn main() -> ExitCode {
 
     // Nobody types manifests. Standard output stays empty, because a pipe may apply it.
     if io::stdin().is_terminal() && !under_helm {
-        let _ = write!(io::stderr(), "{}", Cli::command().render_help());
+        let _ = write!(io::stderr(), "{}", Cli::runtime_command().render_help());
         return Exit::Usage.into();
     }
 
@@ -141,7 +136,8 @@ pub fn main() -> ExitCode {
     watchdog.stop();
 
     if let Err(error) = result {
-        context.reporter.fail(report, &error.lines());
+        let messages = error.to_messages(report.applier);
+        context.reporter.fail(report, messages);
         return Exit::Failed.into();
     }
 
@@ -175,7 +171,7 @@ fn print_usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> E
 
     let reporter =
         Reporter::new(Reporting::from_rejected_arguments(env::args_os()), under_helm, helm_id);
-    let failure = reporter.fail_without_stderr(&Report::new(), &[why]);
+    let failure = reporter.fail_without_stderr(&Report::new(), vec![why.into()]);
     if failure.has_reached_helm || error.print().is_ok() { Exit::Usage } else { Exit::Failed }
 }
 

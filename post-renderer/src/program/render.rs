@@ -2,17 +2,14 @@
 
 use std::borrow::Cow;
 
-use belay_render_rules::Applier;
-
 use crate::{
     helm::{Command, DryRun},
     program::{
-        Context,
-        check::{self, AvoidedFailure},
+        Context, check,
         decide::Decisions,
         edit, empty,
         process::error::RunError,
-        read::{self, Reader, RelatedObjects, Revisions, Run, is_always_read},
+        read::{self, RelatedObjects, Revisions, Run, is_always_read},
         write,
     },
     report::Report,
@@ -32,6 +29,7 @@ pub(super) fn render<'i>(
     let prefix = context.cli.annotation_prefix.as_str();
     let manifest = scan::read(input, prefix.to_owned())?;
     report.applier = context.applier(&manifest);
+    report.is_brief = context.is_pipe(&manifest) && !context.cli.asks_for_report;
     if !context.cli.offline
         && let Cow::Owned(annotated) = edit::annotations::copy_from_pods(&manifest, report)?
     {
@@ -71,21 +69,12 @@ fn run_steps<'i>(
     let run = Run::new(context, manifest, &observed, &revisions);
     let related = RelatedObjects::read(&run, &reader, report)?;
 
-    let after_reading = report.clone();
-    let checked = decide_edit_and_check(&run, manifest, &reader, &related, report);
+    let mut decisions = Decisions::draft(&run, &related, report)?;
+    check::give_up_invalid_values(&run, &reader, &related, &mut decisions.fields);
+    decisions.complete(&run, &related, report)?;
 
-    // The report has the same words in every run. In a pipe, the rules are asked once more for the
-    // messages that a user of kubectl gets to see.
-    let has_messages = checked.is_err() || !report.problems.lines().is_empty();
-    if report.applier == Applier::Kubectl && has_messages {
-        let mut run = Run::new(context, manifest, &observed, &revisions);
-        run.settings.applier = Applier::Kubectl;
-        let mut reworded = after_reading;
-        decide_edit_and_check(&run, manifest, &reader, &related, &mut reworded)?;
-        report.problems_for_kubectl = Some(reworded.problems);
-    }
-
-    let CheckedOutput { decisions, output, avoided } = checked?;
+    let output = edit::apply(&run, manifest, &decisions, report)?;
+    let avoided = check::check_output(&run, &reader, &related, &decisions, &output, report)?;
     refuse_if_strict(context, report)?;
 
     if let Some(connection) = &reader.connection {
@@ -95,31 +84,8 @@ fn run_steps<'i>(
     Ok(output)
 }
 
-struct CheckedOutput<'a, 'i> {
-    decisions: Decisions<'a>,
-    output: Cow<'i, [u8]>,
-    avoided: Vec<AvoidedFailure>,
-}
-
-/// The three steps between reading and writing. They change nothing in the cluster.
-fn decide_edit_and_check<'a, 'i>(
-    run: &'a Run<'a>,
-    manifest: &Manifest<'i>,
-    reader: &Reader,
-    related: &RelatedObjects<'_>,
-    report: &mut Report,
-) -> Result<CheckedOutput<'a, 'i>, RunError> {
-    let mut decisions = Decisions::draft(run, related, report)?;
-    check::give_up_invalid_values(run, reader, related, &mut decisions.fields);
-    decisions.complete(run, related, report)?;
-
-    let output = edit::apply(run, manifest, &decisions, report)?;
-    let avoided = check::check_output(run, reader, related, &decisions, &output, report)?;
-    Ok(CheckedOutput { decisions, output, avoided })
-}
-
 fn refuse_if_strict(context: &Context, report: &Report) -> Result<(), RunError> {
-    let warnings = &report.shown_problems().warnings;
+    let warnings = &report.problems.warnings;
     if !context.cli.strict || warnings.is_empty() {
         return Ok(());
     }

@@ -7,13 +7,17 @@ mod pipe;
 mod problems;
 mod text;
 
-use belay_render_rules::{Applier, FieldDecision, ImageDecision, review::skew::Advice};
+use belay_render_rules::{
+    Applier, FieldDecision, ImageDecision,
+    message::{Message, Wording},
+    problem::{Problem, merge},
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-pub(crate) use self::problems::Level;
-pub use self::problems::Problems;
+use self::problems::Level;
+pub use self::problems::{Advice, Failure, Problems};
 use crate::locate::Sourced;
 
 /// The report of one run, as `--report json` prints it.
@@ -24,9 +28,11 @@ pub struct Report {
     pub version: &'static str,
     /// Whether the manifests were written, or would have been without `--explain`.
     pub succeeded: bool,
-    /// Why the run failed, and what to do. Each reason has a line of its own.
+    /// Why the run failed, and what to do. Each reason has a line of its own. Its ways out follow,
+    /// each on a line that starts with `hint: `.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
+    #[schemars(with = "Option<String>")]
+    pub error: Option<Failure>,
     /// The size of the input.
     pub input: Input,
     /// The API server that was read from.
@@ -59,12 +65,12 @@ pub struct Report {
     /// The notes that also go to Helm's standard error.
     #[serde(skip)]
     pub problems: Problems,
-    /// In a pipe, the same problems in words for a user of kubectl.
-    #[serde(skip)]
-    pub problems_for_kubectl: Option<Problems>,
-    /// Whose user reads standard error.
+    /// Whose user reads the messages.
     #[serde(skip)]
     pub applier: Applier,
+    /// Whether standard error gets only what was kept and the problems, as in a pipe.
+    #[serde(skip)]
+    pub is_brief: bool,
 }
 
 /// The size of the input.
@@ -199,26 +205,34 @@ impl Report {
             skipped_migrations: Vec::new(),
             notes: Vec::new(),
             problems: Problems::default(),
-            problems_for_kubectl: None,
             applier: Applier::Helm,
+            is_brief: false,
         }
     }
 
     /// Adds warnings of a harm, each only once. People see them, and `--strict` refuses the run.
-    pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
+    pub fn warn(&mut self, warnings: impl IntoIterator<Item: Into<Message>>) {
         for warning in warnings {
-            if self.problems.add(Level::Warning, &warning) {
-                self.notes.push(warning);
-            }
+            self.notes.extend(self.problems.add(Level::Warning, warning.into()));
         }
     }
 
     /// Adds notes that people must see, but that report no harm by this run.
-    pub fn hint(&mut self, hints: impl IntoIterator<Item = String>) {
+    pub fn hint(&mut self, hints: impl IntoIterator<Item: Into<Message>>) {
         for hint in hints {
-            if self.problems.add(Level::Hint, &hint) {
-                self.notes.push(hint);
-            }
+            self.notes.extend(self.problems.add(Level::Hint, hint.into()));
+        }
+    }
+
+    /// Adds a warning or a hint for each cause of these problems.
+    pub fn add_problems(
+        &mut self,
+        problems: impl IntoIterator<Item = Problem>,
+        wording: Wording<'_>,
+    ) {
+        for problem in merge(problems) {
+            let level = if problem.is_harmful { Level::Warning } else { Level::Hint };
+            self.notes.extend(self.problems.add(level, wording.to_message(&problem)));
         }
     }
 
@@ -229,11 +243,6 @@ impl Report {
         } else {
             self.hint([sentence]);
         }
-    }
-
-    /// The problems in the words that the user gets to see.
-    pub fn shown_problems(&self) -> &Problems {
-        self.problems_for_kubectl.as_ref().unwrap_or(&self.problems)
     }
 
     /// Formats only where the run looked, and how Helm applies.

@@ -8,7 +8,7 @@ pub(super) fn format_summary(report: &Report) -> String {
     let images = report.decisions.iter().filter_map(describe_image);
     let fields = report.fields.iter().filter_map(describe_field);
 
-    let lines = images.chain(fields).chain(report.shown_problems().lines());
+    let lines = images.chain(fields).chain(report.problems.lines());
     lines.map(|line| ["belay: ", &one_line(&line), "\n"].concat()).collect()
 }
 

@@ -1,8 +1,9 @@
-//! What a person must see of a run: one problem on each line, marked, and the worst first.
+//! What a person must see of a run: each problem on a marked line, and each way out below it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
-use belay_render_rules::one_line;
+use belay_render_rules::{message::Message, one_line};
+use serde::{Serialize, Serializer};
 
 /// How bad a line is, with the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,37 +26,96 @@ impl Level {
         };
         format!("{word}: {}", one_line(text))
     }
+
+    /// Formats a problem of this level, and then its ways out.
+    pub(crate) fn mark_message(self, message: &Message) -> Vec<String> {
+        [self.mark(&message.problem)].into_iter().chain(mark_ways(message)).collect()
+    }
+}
+
+fn mark_ways(message: &Message) -> impl Iterator<Item = String> {
+    message.ways.iter().map(|way| Level::Hint.mark(&way.to_string()))
+}
+
+/// A warning if it is about a harm, and otherwise a hint.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Advice {
+    pub is_harmful: bool,
+    pub sentence: String,
 }
 
 /// The problems that have not failed the run.
 #[derive(Debug, Clone, Default)]
 pub struct Problems {
     /// They report a harm, so `--strict` refuses them.
-    pub warnings: Vec<String>,
-    pub hints: Vec<String>,
-    /// The level of each one that is also a note, or the worse one if a text is both.
-    levels: BTreeMap<String, Level>,
+    pub warnings: Vec<Message>,
+    pub hints: Vec<Message>,
+    /// Each one that is also a note, by that note. It has the worse level if it is both.
+    by_note: BTreeMap<String, (Level, Message)>,
 }
 
 impl Problems {
     pub(crate) fn lines(&self) -> Vec<String> {
-        let warnings = self.warnings.iter().map(|warning| Level::Warning.mark(warning));
-        warnings.chain(self.hints.iter().map(|hint| Level::Hint.mark(hint))).collect()
+        let warnings =
+            self.warnings.iter().flat_map(|warning| Level::Warning.mark_message(warning));
+        warnings.chain(self.hints.iter().flat_map(|hint| Level::Hint.mark_message(hint))).collect()
     }
 
-    /// Returns whether the problem is new.
-    pub(super) fn add(&mut self, level: Level, text: &str) -> bool {
-        if self.level_of(text) <= level {
-            return false;
+    /// Returns the problem's note, if the problem is new.
+    pub(super) fn add(&mut self, level: Level, message: Message) -> Option<String> {
+        let note = message.to_one_line();
+        if self.level_of(&note) <= level {
+            return None;
         }
 
-        self.levels.insert(text.to_owned(), level);
+        self.by_note.insert(note.clone(), (level, message.clone()));
         let list = if level == Level::Warning { &mut self.warnings } else { &mut self.hints };
-        list.push(text.to_owned());
-        true
+        list.push(message);
+        Some(note)
     }
 
     pub(super) fn level_of(&self, note: &str) -> Level {
-        self.levels.get(note).copied().unwrap_or(Level::Note)
+        self.by_note.get(note).map_or(Level::Note, |(level, _)| *level)
+    }
+
+    pub(super) fn lines_of(&self, note: &str) -> Vec<String> {
+        match self.by_note.get(note) {
+            Some((level, message)) => level.mark_message(message),
+            None => vec![Level::Note.mark(note)],
+        }
+    }
+}
+
+/// Why a run has failed.
+#[derive(Debug, Clone)]
+pub struct Failure {
+    pub messages: Vec<Message>,
+    /// A last line that says where the report is. The report itself has none.
+    pub place_of_report: Option<String>,
+}
+
+impl Failure {
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let lines = self.messages.iter().flat_map(|message| Level::Error.mark_message(message));
+        lines.chain(self.place_of_report.clone()).collect()
+    }
+}
+
+/// Formats the same lines, but without the mark of an error.
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines = Vec::new();
+        for message in &self.messages {
+            lines.push(one_line(&message.problem));
+            lines.extend(mark_ways(message));
+        }
+        lines.extend(self.place_of_report.clone());
+        f.write_str(&lines.join("\n"))
+    }
+}
+
+impl Serialize for Failure {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use belay_render_rules::one_line;
 
-use crate::report::{Fact, Level, Report};
+use crate::report::{Fact, Failure, Report};
 
 pub(super) fn format_report(report: &Report) -> String {
     let mut text = String::new();
@@ -33,11 +33,10 @@ pub(super) fn format_report(report: &Report) -> String {
         line(&field.sentence);
     }
 
-    let mut notes: Vec<_> =
-        report.notes.iter().map(|note| (report.problems.level_of(note), note)).collect();
-    notes.sort_by_key(|(level, _)| *level);
-    for (level, note) in notes {
-        line(&level.mark(note));
+    let mut notes: Vec<_> = report.notes.iter().collect();
+    notes.sort_by_key(|note| report.problems.level_of(note));
+    for marked in notes.into_iter().flat_map(|note| report.problems.lines_of(note)) {
+        line(&marked);
     }
 
     if report.succeeded && report.decisions.is_empty() && report.fields.is_empty() {
@@ -46,14 +45,16 @@ pub(super) fn format_report(report: &Report) -> String {
             _ => "nothing to decide",
         });
     }
-    for error in report.error.iter().flat_map(|error| error.lines()) {
-        line(&Level::Error.mark(error));
+    for marked in report.error.iter().flat_map(Failure::lines) {
+        line(&marked);
     }
     text
 }
 
 #[cfg(test)]
 mod tests {
+    use belay_render_rules::message::Message;
+
     use super::*;
     use crate::report::{Line, Word};
 
@@ -77,7 +78,10 @@ mod tests {
             server: Some(Fact::new("https://cluster", "helm default")),
             decisions: vec![decision("pass Deployment shop/web app a:1 (--offline)")],
             notes: vec!["two\nlines".to_owned()],
-            error: Some("it failed".to_owned()),
+            error: Some(Failure {
+                messages: vec![Message::new("it failed")],
+                place_of_report: None,
+            }),
             ..Report::new()
         };
         assert_eq!(
@@ -93,10 +97,10 @@ mod tests {
     fn each_note_is_marked_and_the_worst_comes_first() {
         let mut report = Report { notes: vec!["a".to_owned()], ..Report::new() };
         report.hint(["b".to_owned()]);
-        report.warn(["c".to_owned()]);
+        report.warn([Message::new("c").with_command("to end it", "d")]);
 
-        assert_eq!(report.to_text(), "warning: c\nhint: b\nnote: a\n");
-        assert_eq!(report.problems.lines(), ["warning: c", "hint: b"]);
+        assert_eq!(report.to_text(), "warning: c\nhint: to end it: d\nhint: b\nnote: a\n");
+        assert_eq!(report.problems.lines(), ["warning: c", "hint: to end it: d", "hint: b"]);
     }
 
     #[test]

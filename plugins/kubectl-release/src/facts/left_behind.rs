@@ -16,7 +16,7 @@ use belay_engine::{
     order::Order,
     workload::{WorkloadKind, WorkloadObject},
 };
-use belay_render_rules::kept::is_higher;
+use belay_render_rules::versions::is_higher;
 use kube::{ResourceExt as _, api::DynamicObject};
 
 /// Of how many other workloads a verb about one target reads the Releases.

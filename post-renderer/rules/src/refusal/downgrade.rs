@@ -12,11 +12,13 @@ use belay_workload::{
     order::Order,
 };
 
-use super::{Refusal, how_to_name_running};
+use super::name_running_version;
 use crate::{
-    Applier, Settings,
+    ObjectName, Settings,
     chart::{Chart, ChartWorkload},
-    kept::{KeptImage, compare, is_higher, rank, without_needless_digest},
+    kept::KeptImage,
+    problem::{Difference, Harm, Problem, Purpose, Way},
+    versions::{compare, is_higher, rank},
 };
 
 /// A container that gets the chart's image although its application runs a later one.
@@ -40,76 +42,61 @@ impl<'a> Downgrade<'a> {
         }
 
         let has_order = compare(order, chart, running).is_some();
-        Some(Self { chart, running: without_needless_digest(running, chart), has_order })
+        Some(Self { chart, running, has_order })
     }
 
-    /// Refuses to create `workload` in place of `dropped`, which is in this `namespace`.
+    /// Refuses to create `workload` in place of `dropped`.
     pub fn refuse_rename(
         self,
-        workload: String,
-        dropped: &str,
-        namespace: &str,
+        workload: ObjectName<'_>,
+        dropped: ObjectName<'_>,
         settings: &Settings,
-    ) -> Refusal {
-        let Self { chart, running, .. } = self;
-        let source = settings.applier.source();
-        let relation = match settings.applier {
-            Applier::Helm => "which the chart drops",
-            Applier::Kubectl => "whose manifest had the same image",
+    ) -> Problem {
+        let harm = Harm::Renamed {
+            versions: self.versions(),
+            dropped: format!("{} {}", dropped.kind, dropped.name),
         };
-        Refusal {
-            object: workload,
-            problem: format!(
-                "it would start with the {source}'s {chart}, but {dropped}, {relation}, runs \
-                 {running}"
-            ),
-            fix: format!(
-                "To keep that version, {}",
-                how_to_name_running(running, Some(namespace), settings)
-            ),
-        }
+        let has_target = true;
+        let keep = self.keep(Purpose::Keep, dropped.namespace, has_target, settings);
+        Problem::new(workload, harm, vec![keep])
+    }
+
+    pub(super) fn versions(self) -> Difference {
+        Difference::of_versions(self.running, self.chart)
+    }
+
+    pub(super) fn keep(
+        self,
+        purpose: Purpose,
+        namespace: &str,
+        has_target: bool,
+        settings: &Settings,
+    ) -> Way {
+        name_running_version(purpose, [self.running, self.chart], namespace, has_target, settings)
     }
 }
 
 impl Chart<'_> {
     /// Refuses the hooks that Helm 3 would run with the chart's old image. The chart's hooks are
     /// those of the deployed revision, which are all that `belay` can see.
-    pub fn refuse_hidden_hooks(self, kept: &[KeptImage], settings: &Settings) -> Option<Refusal> {
+    pub fn refuse_hidden_hooks(self, kept: &[KeptImage], settings: &Settings) -> Option<Problem> {
         let mut followed = kept.iter().filter(|image| image.target.is_some());
         followed.find_map(|image| self.refuse_hooks_of(image, settings))
     }
 
-    fn refuse_hooks_of(self, image: &KeptImage, settings: &Settings) -> Option<Refusal> {
+    fn refuse_hooks_of(self, image: &KeptImage, settings: &Settings) -> Option<Problem> {
         let workload = self.workloads.find(image.object_name())?;
         let hook = self.upgrade_hooks().find(|hook| hook.runs_a_version_of(&image.chart))?;
-        let Downgrade { chart, running, .. } =
-            Downgrade::find(&image.chart, &image.live, &image.order)?;
+        let downgrade = Downgrade::find(&image.chart, &image.live, &image.order)?;
         let has_migration = self.migration(workload).is_some();
         if self.skips_hooks(workload) || (!has_migration && is_harmless_patch(workload, image)) {
             return None;
         }
 
-        let other_way = if has_migration {
-            format!(
-                "Belay runs the migration in {} itself, so also make this hook an install hook",
-                self.prefix.key(AnnotationKey::Before)
-            )
-        } else {
-            "To end this for good, use Helm 4 or the library chart belay-image".to_owned()
-        };
-        Some(Refusal {
-            object: image.workload_name(),
-            problem: format!(
-                "the hook {} would run the chart's {chart} while {running} runs, because Helm 3 \
-                 hides hooks from post-renderers",
-                hook.short_name()
-            ),
-            fix: format!(
-                "To run one version, {}. {other_way}. The upgrade that changes the hook still \
-                 needs the running tag, or `--no-hooks`",
-                how_to_name_running(running, Some(&image.namespace), settings)
-            ),
-        })
+        let for_good = if has_migration { Way::MakeInstallHook } else { Way::StopHidingHooks };
+        let ways = vec![image.keep(settings), for_good, Way::UpgradeWithoutHooks];
+        let harm = Harm::HiddenHook { hook: hook.short_name(), versions: downgrade.versions() };
+        Some(image.to_problem(harm, ways))
     }
 }
 

@@ -4,19 +4,17 @@
 //! that only records what has run asks for nothing. `kubectl release values` writes such tags, and
 //! the operator may have moved on or rolled back before Helm gets them.
 
-use std::collections::BTreeSet;
-
-use belay_api::shell::quote;
 use belay_workload::image::{ImageRef, has_same_repository, is_satisfied_by, is_tag_pinned_as};
 
-use super::{Refusal, how_to_name_running};
 use crate::{
     Settings,
     chart::Chart,
     chart_tag::ChartTag,
     history::ChartChange,
-    kept::{KeptImage, compare, without_needless_digest},
+    kept::KeptImage,
     parse_image,
+    problem::{self, AcceptReason, Harm, Past, Problem, Way, harm::version_of},
+    versions::compare,
 };
 
 /// What the chart asks for in vain.
@@ -35,26 +33,19 @@ enum Request {
 }
 
 impl Chart<'_> {
-    /// Returns one refusal for each workload or group. `unapproved` returns the versions of an
-    /// image's target that wait for an approval.
+    /// `unapproved` returns the versions of an image's target that wait for an approval.
     pub fn refuse_ignored_images<'u>(
         self,
         kept: &[KeptImage],
         unapproved: impl Fn(&KeptImage) -> &'u [String],
         settings: &Settings,
-    ) -> Vec<Refusal> {
-        let mut refused = BTreeSet::new();
-        let mut refusals = Vec::new();
-        for image in kept {
-            let Some(request) = find_request(image) else { continue };
-            if !refused.insert(image.step()) {
-                continue;
-            }
-
-            let how_to_run = self.how_to_run(image, unapproved(image), settings);
-            refusals.push(describe(image, request, &how_to_run, settings));
-        }
-        refusals
+    ) -> Vec<Problem> {
+        let refusals = kept.iter().filter_map(|image| {
+            let request = find_request(image)?;
+            let ways_to_run = self.ways_to_run(image, unapproved(image), settings);
+            Some(refuse(image, request, ways_to_run, settings))
+        });
+        refusals.collect()
     }
 }
 
@@ -110,42 +101,57 @@ fn has_other_variant(image: &KeptImage, other: &str) -> bool {
     parse_image(other).is_some_and(|other| chart.is_other_variant(&other, &image.order))
 }
 
-fn describe(image: &KeptImage, request: Request, how_to_run: &str, settings: &Settings) -> Refusal {
-    let source = settings.applier.source();
-    let chart = image.chart.trim();
-    let running = without_needless_digest(&image.live, chart);
-    let origin =
-        if image.is_from_failed_upgrade { ", which a failed upgrade has left," } else { "" };
-    let problem = format!(
-        "{running}{origin} would go on running in place of the {source}'s {chart}, while all other \
-         changes arrive"
-    );
+fn refuse(
+    image: &KeptImage,
+    request: Request,
+    ways_to_run: Vec<Way>,
+    settings: &Settings,
+) -> Problem {
+    let versions = image.versions();
+    let keep = image.keep(settings);
 
-    let namespace = image.target.is_some().then_some(image.namespace.as_str());
-    let how_to_keep =
-        format!("To keep what runs, {}", how_to_name_running(running, namespace, settings));
-    let fix = match (request, &image.target) {
-        (Request::Move, _) => image.how_to_move(settings.applier),
+    match (request, &image.target) {
+        (Request::Move, _) => image.ignored_move(),
         (Request::Invalid(why), _) => {
-            format!("Correct that image, which is no valid reference: {why}. {how_to_keep}")
+            let harm = Harm::InvalidImage { text: part_that_differs(image) };
+            image.to_problem(harm, vec![Way::CorrectImage { why }, keep])
         }
-        // If Helm has deployed that tag before, it has failed and was rolled back.
-        (Request::Higher, _) if image.change != ChartChange::No => {
-            format!("{how_to_run}. {how_to_keep}")
+        (Request::AfterFailure, Some(target)) => {
+            let rollback =
+                Way::ask_operator(problem::Request::RollbackAndWait, target, &image.namespace);
+            let ways = vec![rollback, image.accept(AcceptReason::Run, settings)];
+            image.to_problem(Harm::ImageOfFailedUpgrade { versions }, ways)
         }
-        (Request::AfterFailure, Some(target)) => format!(
-            "To go back to the last healthy version, run `{}`, and {} again. To run the {source}'s \
-             image instead, {}",
-            settings.cluster_flags.kubectl(format!(
-                "release rollback {} --wait -n {}",
-                quote(target),
-                quote(&image.namespace)
-            )),
-            settings.applier.command(),
-            image.accept_advice(settings),
-        ),
-        // Whoever has only dropped a `--set` of the tag must not accept an old image.
-        _ => format!("{how_to_keep}. {how_to_run}"),
-    };
-    Refusal { object: image.workload_name(), problem, fix }
+        _ => {
+            let past = image.past();
+            let harm = if image.is_from_failed_upgrade {
+                Harm::ImageOfFailedUpgrade { versions }
+            } else {
+                Harm::IgnoredImage { versions, past }
+            };
+
+            // Only a tag that this run raises is surely meant. If Helm has deployed it before, it
+            // was rolled back. And whoever has only dropped a `--set` must not accept an old image.
+            let is_meant = request == Request::Higher
+                && image.change != ChartChange::No
+                && past == Past::Clean;
+            let mut ways = ways_to_run;
+            // The way to a version with a migration begins by naming the running one.
+            if !matches!(ways.first(), Some(Way::NameRunningVersion { .. })) {
+                ways.insert(if is_meant { ways.len() } else { 0 }, keep);
+            }
+            image.to_problem(harm, ways)
+        }
+    }
+}
+
+/// The chart's text without its repository, if that is the running image's.
+fn part_that_differs(image: &KeptImage) -> String {
+    let chart = image.chart.trim();
+    let running = parse_image(&image.live);
+    let rest = running.and_then(|running| chart.strip_prefix(running.repository().spelled()));
+    if rest.is_some_and(|rest| rest.len() > 1 && rest.starts_with([':', '@'])) {
+        return version_of(chart);
+    }
+    chart.to_owned()
 }

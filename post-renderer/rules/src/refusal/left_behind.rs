@@ -6,51 +6,38 @@
 use belay_api::annotations::AnnotationKey;
 use belay_workload::WorkloadKind;
 
-use super::Refusal;
 use crate::{
     chart::{ChartWorkload, Runs},
+    problem::{Harm, Problem, Way},
     review::application::{Application, ApplicationPart},
 };
 
 impl Application<'_> {
     /// Returns one refusal for all the parts that would stay behind.
-    pub(crate) fn refuse_left_behind(&self) -> Option<Refusal> {
+    pub(crate) fn refuse_left_behind(&self) -> Option<Problem> {
         let parts = self.parts.iter().filter(|part| self.stays_behind(part));
         let left: Vec<_> = parts.map(|part| part.workload).collect();
         if left.is_empty() {
             return None;
         }
 
-        let source = self.chart.applier.source();
-        let name = &self.main_workload.name;
-        let out_of_reach: Vec<_> =
+        let unreachable: Vec<_> =
             left.iter().copied().filter(|workload| !self.can_update(workload)).collect();
+        let can_join = unreachable.len() < left.len();
 
-        let mut steps = Vec::new();
-        if out_of_reach.len() < left.len() {
-            steps.push(self.how_to_group());
+        let mut ways = Vec::new();
+        if can_join {
+            ways.push(self.way_to_group());
         }
-        if !out_of_reach.is_empty() {
-            steps.push(format!(
-                "Belay cannot update {} with it, so add to {name}: {}",
-                join_names(&out_of_reach),
-                self.may_differ_line(&out_of_reach),
-            ));
+        if !unreachable.is_empty() {
+            ways.push(self.let_differ(&unreachable, short_names(&unreachable)));
         }
-        if out_of_reach.len() < left.len() {
-            let line = self.may_differ_line(&left);
-            steps.push(format!("If the versions may differ, add only this to {name}: {line}"));
+        if can_join {
+            ways.push(self.let_differ(&left, Vec::new()));
         }
 
-        Some(Refusal {
-            object: self.main_workload.to_string(),
-            problem: format!(
-                "the {source} gives its image to {} too, which would stay on that version while \
-                 Belay updates {name}",
-                join_names(&left)
-            ),
-            fix: steps.join(". "),
-        })
+        let harm = Harm::LeftBehind { workloads: short_names(&left) };
+        Some(Problem::of_workload(self.main_workload, harm, ways))
     }
 
     fn stays_behind(&self, part: &ApplicationPart<'_>) -> bool {
@@ -68,17 +55,15 @@ impl Application<'_> {
             && !workload.is_same_object(self.main_workload)
     }
 
-    /// The annotation that names these workloads beside those that it names already.
-    fn may_differ_line(&self, workloads: &[&ChartWorkload]) -> String {
+    /// The annotation names these workloads beside those that it names already.
+    fn let_differ(&self, workloads: &[&ChartWorkload], unreachable: Vec<String>) -> Way {
         let present = self.main_workload.setting(AnnotationKey::MayDiffer).map(str::to_owned);
-        let added = workloads
-            .iter()
-            .map(|workload| format!("{}/{}", workload.kind.to_lowercase(), workload.name));
-        let entries: Vec<_> = present.into_iter().chain(added).collect();
-        self.chart.annotation_line(AnnotationKey::MayDiffer, &entries.join(","))
+        let added = workloads.iter().map(|workload| workload.object_name().for_kubectl());
+        let value = present.into_iter().chain(added).collect::<Vec<_>>().join(",");
+        Way::LetDiffer { workload: self.main_workload.name.clone(), value, unreachable }
     }
 }
 
-fn join_names(workloads: &[&ChartWorkload]) -> String {
-    workloads.iter().map(|workload| workload.short_name()).collect::<Vec<_>>().join(", ")
+fn short_names(workloads: &[&ChartWorkload]) -> Vec<String> {
+    workloads.iter().map(|workload| workload.short_name()).collect()
 }

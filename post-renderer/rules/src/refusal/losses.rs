@@ -1,11 +1,13 @@
 //! Refuses an upgrade in which Helm itself would lose something: a setting that was made with
-//! kubectl, or the last newline of a text.
+//! kubectl, a stripped image, or the last newline of a text.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
+use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 
-use super::Refusal;
-use crate::{ApplyMode, ObjectName, Settings};
+use crate::{
+    ApplyMode, ObjectName, Settings,
+    problem::{Annotation, Harm, Problem, Way},
+};
 
 /// Losing these is harmless: the operator restores a hold, and the other two count only once.
 const DISPENSABLE: [AnnotationKey; 3] =
@@ -16,9 +18,8 @@ const DISPENSABLE: [AnnotationKey; 3] =
 pub fn refuse_lost_settings<'v>(
     workload: ObjectName<'_>,
     set_by_hand: impl Iterator<Item = (AnnotationKey, &'v str)>,
-    prefix: &AnnotationPrefix,
     settings: &Settings,
-) -> Option<Refusal> {
+) -> Option<Problem> {
     // Helm itself refuses this flag under server-side apply, so nothing is lost there.
     if !settings.force_replace || settings.apply == ApplyMode::ServerSide {
         return None;
@@ -26,43 +27,41 @@ pub fn refuse_lost_settings<'v>(
 
     let lost: Vec<_> = set_by_hand
         .filter(|(key, _)| !DISPENSABLE.contains(key))
-        .map(|(key, value)| (prefix.key(key), value))
+        .map(|(key, value)| (key, value.to_owned()))
         .collect();
     if lost.is_empty() {
         return None;
     }
 
-    let lines: Vec<_> = lost.iter().map(|(key, value)| format!("`{key}: {value:?}`")).collect();
-    let removals: Vec<_> = lost.iter().map(|(key, _)| format!("{key}-")).collect();
-    let command = settings.cluster_flags.kubectl(format!(
-        "annotate {} {} -n {}",
-        quote(&format!("{}/{}", workload.kind.to_lowercase(), workload.name)),
-        removals.join(" "),
-        quote(workload.namespace),
-    ));
-    Some(Refusal {
-        object: workload.to_string(),
-        problem: "--force (--force-replace) would remove settings that are not in the chart"
-            .to_owned(),
-        fix: format!(
-            "Leave that flag out, or add {} to the chart's values. To drop them, run `{command}`",
-            lines.join(" and ")
-        ),
-    })
+    let annotations = lost.iter().cloned().map(|(key, value)| Annotation { key, value });
+    let ways = vec![
+        Way::DoNotReplace,
+        Way::AddToChart(annotations.collect()),
+        Way::DropSettings {
+            keys: lost.iter().map(|(key, _)| *key).collect(),
+            namespace: workload.namespace.to_owned(),
+            workloads: [workload.for_kubectl()].into(),
+        },
+    ];
+    Some(Problem::new(workload, Harm::LostSettings { settings: lost }, ways))
 }
 
-/// Describes a text whose last newline Helm 4 has cut off, or may have.
-pub fn describe_lost_newline(
-    object: ObjectName<'_>,
-    path: &FieldPath,
-    is_certain: bool,
-) -> Refusal {
-    let verb = if is_certain { "loses" } else { "may lose" };
-    Refusal {
-        object: object.to_string(),
-        problem: format!("{path} {verb} its last newline"),
-        fix: "Unless the chart says `|-`, Helm cut it before belay ran: put a comment line below \
-              that text in the template, or use Helm 4.2.4 or newer and end the file with a newline"
-            .to_owned(),
-    }
+/// Refuses `--mode strip` unless the image is known to survive it.
+pub(crate) fn refuse_strip(workload: ObjectName<'_>, settings: &Settings) -> Option<Problem> {
+    let (harm, ways) = match settings.apply {
+        ApplyMode::ServerSide if !settings.force_replace => return None,
+        ApplyMode::ServerSide | ApplyMode::ClientSide => {
+            (Harm::StripDeletesImage, vec![Way::DoNotStrip])
+        }
+        ApplyMode::Unknown => {
+            (Harm::StripMayDeleteImage, vec![Way::DoNotStrip, Way::DeclareServerSide])
+        }
+    };
+    Some(Problem::new(workload, harm, ways))
+}
+
+/// The problem of a text whose last newline Helm 4 has cut off, or may have.
+pub fn lost_newline(object: ObjectName<'_>, path: FieldPath, is_certain: bool) -> Problem {
+    let harm = Harm::LostNewline { path, is_certain };
+    Problem { is_harmful: true, ..Problem::new(object, harm, vec![Way::ProtectNewline]) }
 }

@@ -5,21 +5,21 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, shell::quote};
+use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use belay_workload::{
     annotations::Source, image::identifies, order::Order, release::images,
     stored::migration::has_succeeded,
 };
 
-use super::{Refusal, how_to_name_running};
+use super::name_running_version;
 use crate::{
     Settings,
     chart::{Chart, ChartWorkload},
     chart_tag::ChartTag,
     kept::KeptImage,
     migration::needs_migration,
+    problem::{Difference, Harm, Problem, Purpose, Request, Way},
     tag_of,
-    versions::without_needless_digest,
 };
 
 /// A followed container's image in the chart, which would replace the running one.
@@ -68,23 +68,26 @@ impl NewVersion<'_> {
     }
 
     /// The two steps that start this version after its migration.
-    fn how_to_migrate_first(&self, settings: &Settings) -> String {
+    fn ways_to_migrate_first(&self, settings: &Settings) -> Vec<Way> {
         let namespace = self.workload.namespace.as_str();
-        let running = without_needless_digest(self.running, self.chart);
-        let keep = how_to_name_running(running, self.has_target.then_some(namespace), settings);
+        let images = [self.running, self.chart];
+        let first = name_running_version(
+            Purpose::BeforeMigration,
+            images,
+            namespace,
+            self.has_target,
+            settings,
+        );
 
         let source = self.workload.setting(AnnotationKey::Repo).unwrap_or_default();
         let is_fixed = source.parse::<Source>().is_ok_and(|source| source.fixed_tag().is_some());
         let then = match tag_of(self.chart) {
             Some(tag) if !is_fixed => {
-                let target = quote(self.target);
-                let arguments =
-                    format!("release deploy {target} {} -n {}", quote(&tag), quote(namespace));
-                format!("run `{}`, which migrates first", settings.cluster_flags.kubectl(arguments))
+                Way::ask_operator(Request::MigrateAndDeploy { tag }, self.target, namespace)
             }
-            _ => "Belay deploys the newest push by itself, and migrates first".to_owned(),
+            _ => Way::AwaitNewestPush,
         };
-        format!("First apply the other changes alone: {keep}. Then {then}")
+        vec![first, then]
     }
 }
 
@@ -112,15 +115,15 @@ impl<'a> Chart<'a> {
         Some(cron_job)
     }
 
-    /// Returns one refusal for each workload or group that would start without its migration.
+    /// Refuses each workload that would start without its migration.
     pub fn refuse_skipped_migrations(
         self,
         versions: &[NewVersion<'a>],
         settings: &Settings,
-    ) -> Vec<Refusal> {
+    ) -> Vec<Problem> {
         // The members of a group share one migration, whose result only one member's Release has.
         let unit = |workload: &'a ChartWorkload| workload.group_key().ok_or(workload.object_name());
-        let mut decided: BTreeSet<_> = versions
+        let migrated: BTreeSet<_> = versions
             .iter()
             .filter(|version| version.has_been_migrated(self.prefix))
             .map(|version| unit(version.workload))
@@ -130,34 +133,28 @@ impl<'a> Chart<'a> {
         for version in versions {
             let workload = version.workload;
             let Some(cron_job) = self.skipped_migration(version, settings) else { continue };
-            if !decided.insert(unit(workload)) {
+            if migrated.contains(&unit(workload)) {
                 continue;
             }
 
-            refusals.push(Refusal {
-                object: workload.to_string(),
-                problem: format!(
-                    "{} would start without its migration, because only the operator runs the \
-                     CronJob {cron_job}",
-                    version.chart
-                ),
-                fix: format!(
-                    "{}. If that version needs no migration, add `{}`",
-                    version.how_to_migrate_first(settings),
-                    settings.applier.option("--skip-migration"),
-                ),
-            });
+            let harm = Harm::SkippedMigration {
+                version: Difference::of_versions(version.running, version.chart).chart,
+                cron_job: cron_job.to_owned(),
+            };
+            let mut ways = version.ways_to_migrate_first(settings);
+            ways.push(Way::SkipMigration);
+            refusals.push(Problem::of_workload(workload, harm, ways));
         }
         refusals
     }
 
     /// Says how to start a version whose migration Helm would skip. `None` if it would skip none.
-    pub(crate) fn how_to_migrate_first(
+    pub(crate) fn ways_to_migrate_first(
         self,
         version: &NewVersion<'a>,
         settings: &Settings,
-    ) -> Option<String> {
+    ) -> Option<Vec<Way>> {
         self.skipped_migration(version, settings)?;
-        Some(version.how_to_migrate_first(settings))
+        Some(version.ways_to_migrate_first(settings))
     }
 }

@@ -3,11 +3,14 @@
 //! `belay` keeps an image only from Belay's first update on, and only while Belay follows its
 //! container. Before and after that time, the chart's tag may lag behind the running one as well.
 
-use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use belay_workload::{ContainerName, image::has_same_repository, order::Order};
 
-use super::{Downgrade, Refusal, how_to_name_running};
-use crate::{Applier, ObjectName, Settings, history::ChartChange};
+use super::Downgrade;
+use crate::{
+    ObjectName, Settings,
+    history::ChartChange,
+    problem::{AcceptReason, Harm, Problem, Purpose, Request, Way, WhyOlder},
+};
 
 /// A container that exists, and that gets the chart's image.
 #[derive(Debug, Clone)]
@@ -42,39 +45,24 @@ pub enum Standing {
 
 impl PassedImage<'_> {
     /// Ask this only about an image that `--accept-image` has not accepted.
-    pub fn refuse_older(&self, prefix: &AnnotationPrefix, settings: &Settings) -> Option<Refusal> {
+    pub fn refuse_older(&self, settings: &Settings) -> Option<Problem> {
         let downgrade = Downgrade::find(self.chart, self.running, self.order)?;
         if !self.is_unwanted(downgrade, settings) {
             return None;
         }
 
-        let Downgrade { chart, running, .. } = downgrade;
-        let source = settings.applier.source();
-        let repo = prefix.key(AnnotationKey::Repo);
-        let (cause, fix) = match &self.standing {
-            Standing::Dropped { target } => {
-                (format!("it loses {repo}"), self.how_to_stay_or_leave(target, running, settings))
-            }
-            Standing::LeftOut => (
-                format!("Belay would no longer follow the container {}", self.container),
-                self.how_to_keep_or_accept(running, settings),
-            ),
-            Standing::Followed => (
-                "belay keeps an image only after Belay's first update".to_owned(),
-                self.how_to_keep_or_accept(running, settings),
-            ),
-            Standing::Other => (
-                format!("the {source} does not know that version"),
-                self.how_to_keep_or_accept(running, settings),
-            ),
+        let why = match &self.standing {
+            Standing::Dropped { .. } => WhyOlder::LosesRepo,
+            Standing::LeftOut => WhyOlder::LeavesOut { container: self.container.to_string() },
+            Standing::Followed => WhyOlder::NotUpdatedYet,
+            Standing::Other => WhyOlder::NotFollowed,
         };
-        Some(Refusal {
-            object: self.workload.to_string(),
-            problem: format!(
-                "it would go back from {running} to the {source}'s {chart}, because {cause}"
-            ),
-            fix,
-        })
+        let ways = match &self.standing {
+            Standing::Dropped { target } => self.ways_to_stay_or_leave(target, downgrade, settings),
+            _ => self.ways_to_keep_or_accept(downgrade, settings),
+        };
+        let harm = Harm::OlderImage { versions: downgrade.versions(), why };
+        Some(Problem::new(self.workload, harm, ways))
     }
 
     fn is_unwanted(&self, downgrade: Downgrade<'_>, settings: &Settings) -> bool {
@@ -99,35 +87,29 @@ impl PassedImage<'_> {
         }
     }
 
-    /// `kubectl release values` prints only what Belay follows now, so this names the tag.
-    fn how_to_keep_or_accept(&self, running: &str, settings: &Settings) -> String {
+    fn ways_to_keep_or_accept(&self, downgrade: Downgrade<'_>, settings: &Settings) -> Vec<Way> {
+        let has_target = false;
         let needs_name = settings.has_several_images || self.change != ChartChange::Yes;
-        format!(
-            "To keep that version, {}. To go back, {}",
-            how_to_name_running(running, None, settings),
-            settings.applier.accept_advice(needs_name.then_some(self.workload.name)),
-        )
+        vec![
+            downgrade.keep(Purpose::Keep, self.workload.namespace, has_target, settings),
+            Way::accept_image(AcceptReason::GoBack, self.workload.name, needs_name),
+        ]
     }
 
-    fn how_to_stay_or_leave(&self, target: &str, running: &str, settings: &Settings) -> String {
+    fn ways_to_stay_or_leave(
+        &self,
+        target: &str,
+        downgrade: Downgrade<'_>,
+        settings: &Settings,
+    ) -> Vec<Way> {
         let namespace = self.workload.namespace;
-        let how_to_keep = how_to_name_running(running, Some(namespace), settings);
-        let command = |verb: &str| {
-            let arguments = format!("release {verb} {} -n {}", quote(target), quote(namespace));
-            settings.cluster_flags.kubectl(arguments)
-        };
-
+        let has_target = true;
         // `kubectl release values` needs the target, so it comes before `leave`.
-        let how_to_leave = match settings.applier {
-            Applier::Helm => format!("{how_to_keep}. Just before that upgrade, run"),
-            Applier::Kubectl => format!("{how_to_keep}, and run"),
-        };
-        format!(
-            "Put that annotation back into {}, and use `{}` if you only want to stop the updates. \
-             To leave Belay and keep that version, {how_to_leave} `{}`",
-            settings.applier.place_of_settings(),
-            command("hold"),
-            command("leave"),
-        )
+        vec![
+            Way::RestoreRepo,
+            Way::ask_operator(Request::Hold, target, namespace),
+            downgrade.keep(Purpose::BeforeLeaving, namespace, has_target, settings),
+            Way::ask_operator(Request::Leave, target, namespace),
+        ]
     }
 }

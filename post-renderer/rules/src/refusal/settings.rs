@@ -2,20 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{annotations::AnnotationKey, shell::quote};
-
-use super::Refusal;
 use crate::{
     Settings,
     chart::{Chart, ChartWorkload, Runs},
-    review::Hint,
+    problem::{Problem, Subject, Way},
 };
 
 impl<'a> Chart<'a> {
     /// Refuses an unknown annotation, and settings that reach the image of another product.
-    pub fn refuse_settings(self) -> Vec<Refusal> {
+    pub fn refuse_settings(self) -> Vec<Problem> {
         let hints = self.find_hints().into_iter().filter(|hint| hint.is_refused);
-        hints.map(Refusal::from).collect()
+        hints.map(|hint| hint.problem).collect()
     }
 
     /// Returns one refusal for each workload or group whose updates would skip a hook. `exists`
@@ -24,7 +21,7 @@ impl<'a> Chart<'a> {
         self,
         exists: impl Fn(&ChartWorkload) -> bool,
         settings: &Settings,
-    ) -> Vec<Refusal> {
+    ) -> Vec<Problem> {
         let mut refused = BTreeSet::new();
         let mut refusals = Vec::new();
         for workload in self.workloads.iter() {
@@ -45,8 +42,8 @@ impl<'a> Chart<'a> {
         workload: &'a ChartWorkload,
         exists: impl Fn(&ChartWorkload) -> bool,
         settings: &Settings,
-    ) -> Option<Refusal> {
-        let mut refusal = Refusal::from(self.skipped_hook_hint(workload)?);
+    ) -> Option<Problem> {
+        let mut refusal = self.skipped_hook_hint(workload)?.problem;
         if workload.followed().is_empty() || self.migrator(workload).is_some() {
             return None;
         }
@@ -55,37 +52,22 @@ impl<'a> Chart<'a> {
             return None;
         }
 
-        if self.members(workload).all(exists) {
-            let command = self.command_to_require_approval(workload, settings);
-            refusal.fix = format!("To stop that at once, run `{command}`. {}", refusal.fix);
+        let members: Vec<_> = self.members(workload).collect();
+        if members.iter().copied().all(exists) {
+            let names = members.iter().map(|member| member.object_name().for_kubectl());
+            let at_once = Way::RequireApproval {
+                approval: workload.approval_for_migrations(),
+                namespace: workload.namespace.clone(),
+                workloads: names.collect(),
+            };
+            refusal.ways.insert(0, at_once);
         }
         if settings.has_earlier_hooks && !has_job {
-            refusal.fix += ". Helm 3 shows belay only the hooks of the last revision, so an \
-                            upgrade that removes the hook needs `--no-hooks`";
+            refusal.ways.push(Way::UpgradeWithoutHooks);
         }
+
+        let others = members.iter().skip(1).map(|member| Subject::from(*member));
+        refusal.others.extend(others);
         Some(refusal)
-    }
-
-    fn command_to_require_approval(
-        self,
-        workload: &'a ChartWorkload,
-        settings: &Settings,
-    ) -> String {
-        let names = self.members(workload).map(|member| {
-            quote(&format!("{}/{}", member.kind.to_lowercase(), member.name)).into_owned()
-        });
-        settings.cluster_flags.kubectl(format!(
-            "annotate --overwrite {} {}={} -n {}",
-            names.collect::<Vec<_>>().join(" "),
-            self.prefix.key(AnnotationKey::Approval),
-            workload.approval_for_migrations(),
-            quote(&workload.namespace),
-        ))
-    }
-}
-
-impl From<Hint> for Refusal {
-    fn from(Hint { workload, problem, fix, .. }: Hint) -> Self {
-        Self { object: workload, problem, fix }
     }
 }

@@ -4,12 +4,14 @@ use rstest::rstest;
 
 use super::*;
 use crate::{
-    ObjectName,
+    Applier, ObjectName, Settings,
     accept::AcceptImage,
     chart::{Chart, ChartWorkload, tests::workloads},
     chart_tag::ChartTag::{self, CatchingUp, Healthy, Untried},
     history::ChartChange,
     kept::KeptImage,
+    message::tests::{to_line, to_message},
+    problem::{Problem, merge},
 };
 
 const KEEP: &str = "kubectl release values till -n shop > versions.yaml";
@@ -17,7 +19,7 @@ const ACCEPT: &str = "--post-renderer-args=--accept-image";
 const ACCEPT_WEB: &str = "--post-renderer-args=--accept-image=web";
 
 /// `#` starts a digest, and `mirror/` stands for another registry.
-fn image(tag: &str) -> String {
+pub(crate) fn image(tag: &str) -> String {
     let image = match tag.strip_prefix("mirror/") {
         Some(tag) => format!("m.example/till:{tag}"),
         None => format!("r.example/till:{tag}"),
@@ -26,7 +28,7 @@ fn image(tag: &str) -> String {
 }
 
 /// `tags` are the chart's earlier tag, its present one and the live one. An earlier `?` is unknown.
-fn kept(tags: &str) -> KeptImage {
+pub(crate) fn kept(tags: &str) -> KeptImage {
     let [earlier, chart, live] = tags.split(' ').collect::<Vec<_>>()[..] else { panic!("{tags}") };
     let change = match earlier {
         "?" => ChartChange::Unknown("no record".to_owned()),
@@ -48,7 +50,7 @@ fn kept(tags: &str) -> KeptImage {
     }
 }
 
-fn ask<T>(chart: &str, question: impl FnOnce(Chart<'_>, Settings) -> T) -> T {
+pub(crate) fn ask<T>(chart: &str, question: impl FnOnce(Chart<'_>, Settings) -> T) -> T {
     let workloads = workloads(chart);
     let prefix = AnnotationPrefix::default();
     let release = Some("till");
@@ -57,9 +59,12 @@ fn ask<T>(chart: &str, question: impl FnOnce(Chart<'_>, Settings) -> T) -> T {
 }
 
 /// The first command or option that each refusal prints.
-fn first_ways(refusals: impl IntoIterator<Item = Refusal>) -> Vec<String> {
-    let first_way = |refusal: Refusal| refusal.fix.split('`').nth(1).unwrap().to_owned();
-    refusals.into_iter().map(first_way).collect()
+fn first_ways(refusals: impl IntoIterator<Item = Problem>) -> Vec<String> {
+    merge(refusals).iter().map(|refusal| commands(refusal).remove(0)).collect()
+}
+
+fn commands(refusal: &Problem) -> Vec<String> {
+    to_message(refusal).ways.into_iter().filter_map(|way| way.command).collect()
 }
 
 #[rstest]
@@ -168,7 +173,7 @@ fn a_hook_is_refused_until_the_workload_says_who_migrates(
 }
 
 #[rstest]
-#[case::a_group("@group=g", "@group=g", &["deployment/web deployment/mail"])]
+#[case::a_group("@group=g", "@group=g", &["deployment/mail deployment/web"])]
 #[case::one_member_speaks_for_it("@group=g @hooks=skip", "@group=g", &[])]
 #[case::but_not_for_another_workload("@hooks=skip", "@bake=1m", &["--overwrite deployment/mail b"])]
 fn each_group_says_who_migrates(#[case] web: &str, #[case] mail: &str, #[case] words: &[&str]) {
@@ -218,7 +223,8 @@ fn a_hook_under_helm_3_does_not_run_an_older_version(
 
     assert_eq!(first_ways(refusal.clone()), Vec::from_iter(words.map(|_| KEEP)));
     for (refusal, words) in refusal.iter().zip(words) {
-        assert!(refusal.fix.contains(words) && refusal.fix.contains("--no-hooks"), "{refusal}");
+        let line = to_line(refusal);
+        assert!(line.contains(words) && line.contains("--no-hooks"), "{line}");
     }
 }
 
@@ -252,14 +258,13 @@ fn a_new_version_does_not_start_without_its_migration(
 
     let refusals = ask(&chart, |chart, settings| {
         let version = kept.as_new_version(&chart.workloads[0]).unwrap();
-        chart.refuse_skipped_migrations(&[version, version], &settings)
+        merge(chart.refuse_skipped_migrations(&[version, version], &settings))
     });
 
     assert_eq!(refusals.len(), usize::from(is_refused), "{refusals:?}");
     for refusal in refusals {
-        let commands: Vec<_> =
-            refusal.fix.split('`').filter(|part| part.starts_with("kubectl")).collect();
-        assert_eq!(commands, [KEEP, &format!("kubectl release deploy web {tag} -n shop")]);
+        let deploy = format!("kubectl release deploy web {tag} -n shop");
+        assert_eq!(commands(&refusal)[..2], [KEEP, &deploy]);
     }
 }
 
@@ -329,9 +334,11 @@ fn an_older_image_does_not_replace_one_that_belay_does_not_keep(
         if facts.contains("option") { AcceptImage::Unnamed } else { AcceptImage::No };
     let settings = Settings { accept_image, ..Settings::default() };
 
-    let refusal = image.refuse_older(&AnnotationPrefix::default(), &settings);
+    let refusal = image.refuse_older(&settings);
 
-    assert_eq!(first_ways(refusal), Vec::from_iter(first_way));
+    // The running tag is always a way through.
+    let mut commands = refusal.iter().flat_map(commands);
+    assert_eq!(commands.find(|command| !tags.ends_with(command)).as_deref(), first_way);
 }
 
 /// `others` are beside the Deployment `web`. `expected` is the value of `may-differ` that the
@@ -373,7 +380,7 @@ fn no_workload_of_the_followed_image_stays_behind(
 
     assert_eq!(refusals.len(), usize::from(expected.is_some()), "{refusals:?}");
     for (refusal, value) in refusals.iter().zip(expected) {
-        assert!(refusal.fix.ends_with(&format!("`belay.dev/may-differ: {value}`")), "{refusal}");
+        assert_eq!(commands(refusal).pop(), Some(format!("belay.dev/may-differ: {value}")));
         assert_eq!(refuse(&format!("@may-differ={value}")), []);
     }
 }
@@ -430,6 +437,6 @@ fn settings_that_would_deploy_the_wrong_image_are_refused(
 
     assert_eq!(refusals.len(), usize::from(words.is_some()), "{refusals:?}");
     for (refusal, words) in refusals.iter().zip(words) {
-        assert!(refusal.to_string().contains(words), "{refusal}");
+        assert!(to_line(refusal).contains(words), "{refusal:?}");
     }
 }

@@ -17,7 +17,7 @@ use super::{Hint, Topic, product::Unassigned};
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
     parse_image,
-    refusal::Refusal,
+    problem::{Addition, Annotation, Condition, Harm, Place, Problem, Way},
 };
 
 /// The further settings that a workload takes from the one that is already followed.
@@ -44,12 +44,6 @@ pub(crate) struct Application<'a> {
     pub(crate) parts: Vec<ApplicationPart<'a>>,
     /// The name to suggest for its group.
     group: String,
-}
-
-/// An annotation to add, and the names of the workloads that lack it.
-struct Addition<'a> {
-    line: String,
-    workloads: Vec<&'a str>,
 }
 
 impl<'a> Application<'a> {
@@ -93,8 +87,8 @@ impl<'a> Application<'a> {
     /// Returns the hints for everything that the application needs.
     pub(crate) fn find_hints(&self) -> Vec<Hint> {
         let mut hints = Vec::new();
-        if let Some(Refusal { problem, fix, .. }) = self.refuse_left_behind() {
-            hints.push(Hint { is_refused: true, ..self.hint(Topic::Ungrouped, problem, fix) });
+        if let Some(Problem { harm, ways, .. }) = self.refuse_left_behind() {
+            hints.push(Hint { is_refused: true, ..self.hint(Topic::Ungrouped, harm, ways) });
         } else {
             hints.extend(self.ungrouped_hint().or_else(|| self.left_out_hint()));
             hints.extend(self.out_of_reach_hint());
@@ -102,12 +96,12 @@ impl<'a> Application<'a> {
 
         let mut members = self.updatable_parts().map(|part| part.workload);
         let hook = members.find_map(|member| self.chart.skipped_hook_hint(member));
-        hints.extend(hook.map(|hint| Hint { workload: self.main_workload.to_string(), ..hint }));
+        hints.extend(hook.map(|hint| self.hint(hint.topic, hint.problem.harm, hint.problem.ways)));
         hints
     }
 
-    fn hint(&self, topic: Topic, problem: String, fix: String) -> Hint {
-        Hint::new(topic, self.main_workload, problem, fix)
+    fn hint(&self, topic: Topic, harm: Harm, ways: Vec<Way>) -> Hint {
+        Hint::new(topic, self.main_workload, harm, ways)
     }
 
     /// The parts whose containers Belay could update together with those of the main workload.
@@ -147,95 +141,77 @@ impl<'a> Application<'a> {
             return None;
         }
 
-        let names = outsiders.iter().map(|part| part.workload.short_name()).collect::<Vec<_>>();
-        let problem = format!(
-            "the {} gives it the same version as {}, but they are not in a group, so Belay does \
-             not update them together",
-            self.chart.applier.source(),
-            names.join(", ")
-        );
-        let hint = self.hint(Topic::Ungrouped, problem, self.how_to_group());
+        let workloads = outsiders.iter().map(|part| part.workload.short_name()).collect();
+        let ways = vec![self.way_to_group()];
+        let hint = self.hint(Topic::Ungrouped, Harm::Ungrouped { workloads }, ways);
         Some(Hint { is_note: outsiders.iter().all(|part| self.is_guessed_part(part)), ..hint })
     }
 
     /// The containers of followed workloads that Belay would leave behind.
     fn left_out_hint(&self) -> Option<Hint> {
-        let mut names = Vec::new();
+        let mut places = Vec::new();
         for ApplicationPart { workload, containers, .. } in self.updatable_parts() {
             let followed = workload.followed();
             if !followed.is_empty() {
                 let others = containers.iter().filter(|container| !followed.contains(container));
-                names.extend(others.map(|other| format!("{} of {}", other.name, workload.name)));
+                places.extend(others.map(|other| Place::Container {
+                    name: other.name.to_string(),
+                    workload: Some(workload.name.clone()),
+                }));
             }
         }
-        if names.is_empty() {
+        if places.is_empty() {
             return None;
         }
 
-        let problem = format!(
-            "the {} gives the container {} the same version, but Belay does not update it",
-            self.chart.applier.source(),
-            names.join(" and ")
-        );
         // This is only a note, because the operator itself reports a container of the followed
         // image that it leaves behind.
-        Some(Hint { is_note: true, ..self.hint(Topic::LeftOut, problem, self.how_to_add(&[])) })
+        let ways = vec![self.way_to_add(&[])];
+        Some(Hint { is_note: true, ..self.hint(Topic::LeftOut, Harm::LeftOut { places }, ways) })
     }
 
     /// The images that only Helm can change.
     fn out_of_reach_hint(&self) -> Option<Hint> {
-        let mut names = Vec::new();
+        let mut places = Vec::new();
         for ApplicationPart { workload, containers, arguments, .. } in &self.parts {
             if !self.can_update(workload) && !containers.is_empty() {
                 let is_elsewhere = workload.namespace != self.main_workload.namespace;
-                names.push(if is_elsewhere { workload.to_string() } else { workload.short_name() });
+                let name = if is_elsewhere { workload.to_string() } else { workload.short_name() };
+                places.push(Place::Workload(name));
             }
             for image in arguments.iter().filter_map(|image| parse_image(image)) {
-                let repository = image.repository().spelled();
-                names.push(format!("{repository} in an argument of {}", workload.short_name()));
+                let repository = image.repository().spelled().to_owned();
+                places.push(Place::Argument { repository, workload: workload.short_name() });
             }
         }
-        if names.is_empty() {
+        if places.is_empty() {
             return None;
         }
 
-        let problem = format!(
-            "the {} gives the same version to {}, which Belay cannot update with it",
-            self.chart.applier.source(),
-            names.join(" and ")
-        );
-        let advice = self.chart.how_to_deploy_with_helm(self.main_workload);
-        let fix = format!("If the versions must match, {advice}");
-        Some(Hint { is_note: true, ..self.hint(Topic::OutOfReach, problem, fix) })
+        let ways = vec![self.main_workload.way_to_deploy_with_helm(Condition::VersionsMustMatch)];
+        let hint = self.hint(Topic::OutOfReach, Harm::OutOfReach { places }, ways);
+        Some(Hint { is_note: true, ..hint })
     }
 
-    /// Says how to put all the parts that Belay can update into one group.
-    pub(crate) fn how_to_group(&self) -> String {
-        self.how_to_add(&self.group_settings())
+    /// The way to put all the parts that Belay can update into one group.
+    pub(crate) fn way_to_group(&self) -> Way {
+        self.way_to_add(&self.group_settings())
     }
 
-    /// Lists the annotations to add, grouped by the workloads that need them. `shared` are the
+    /// Lists the annotations to add, each with the workloads that need it. `shared` are the
     /// settings that every part must have.
-    fn how_to_add(&self, shared: &[(AnnotationKey, String)]) -> String {
-        let mut additions: Vec<Addition<'_>> = Vec::new();
+    fn way_to_add(&self, shared: &[(AnnotationKey, String)]) -> Way {
+        let mut additions: Vec<Addition> = Vec::new();
         for part in self.updatable_parts() {
-            for line in self.missing_lines(part, shared) {
-                let name = part.workload.name.as_str();
-                match additions.iter_mut().find(|addition| addition.line == line) {
+            for annotation in self.missing_annotations(part, shared) {
+                let name = part.workload.name.clone();
+                match additions.iter_mut().find(|addition| addition.annotation == annotation) {
                     Some(addition) => addition.workloads.push(name),
-                    None => additions.push(Addition { line, workloads: vec![name] }),
+                    None => additions.push(Addition { annotation, workloads: vec![name] }),
                 }
             }
         }
-
-        let mut sentences = Vec::new();
-        while let Some(first) = additions.first() {
-            let workloads = first.workloads.clone();
-            let lines = additions.extract_if(.., |addition| addition.workloads == workloads);
-            let lines: Vec<_> = lines.map(|addition| addition.line).collect();
-            sentences.push(format!("to {}: {}", workloads.join(", "), lines.join(", ")));
-        }
-        format!("To move them together, add these annotations {}", sentences.join("; "))
+        Way::MoveTogether(additions)
     }
 
     /// The settings that every member of the application's group needs.
@@ -249,11 +225,11 @@ impl<'a> Application<'a> {
         settings
     }
 
-    fn missing_lines(
+    fn missing_annotations(
         &self,
         part: &ApplicationPart<'a>,
         shared: &[(AnnotationKey, String)],
-    ) -> Vec<String> {
+    ) -> Vec<Annotation> {
         let mut wanted = shared.to_vec();
         if part.workload.setting(AnnotationKey::Repo).is_none() {
             for key in INHERITED_SETTINGS {
@@ -277,7 +253,7 @@ impl<'a> Application<'a> {
         }
 
         wanted.retain(|(key, value)| part.workload.setting(*key) != Some(value));
-        wanted.iter().map(|(key, value)| self.chart.annotation_line(*key, value)).collect()
+        wanted.into_iter().map(|(key, value)| Annotation { key, value }).collect()
     }
 
     /// The main workload's value of a setting, or else that of another part.

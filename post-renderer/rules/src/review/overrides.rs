@@ -1,88 +1,69 @@
-//! Tells the user about images that the chart changes and that `belay` overrides.
-//!
-//! People do what this message says, so it looks at the whole chart. An approval or a `deploy`
-//! starts a version without the chart's hooks, so neither is offered if a hook may migrate data.
+//! Finds the images that the chart changes and that `belay` overrides without a refusal.
 
-use std::collections::BTreeMap;
+use belay_workload::image::{has_same_repository, is_pinned_as};
 
-use crate::{Settings, chart::Chart, kept::KeptImage};
-
-/// The warning that the chart's change of an image is not applied.
-#[derive(Debug)]
-pub struct Override<'k> {
-    pub(super) image: &'k KeptImage,
-    pub(super) warning: String,
-    /// Whether `--strict` refuses the upgrade.
-    pub(super) is_harmful: bool,
-    /// The other members of its group, for which the same step works.
-    others: Vec<&'k str>,
-}
+use crate::{
+    Settings,
+    chart::Chart,
+    chart_tag::ChartTag,
+    history::ChartChange,
+    kept::KeptImage,
+    parse_image,
+    problem::{Harm, Past, Problem},
+    versions::has_version,
+};
 
 impl Chart<'_> {
-    /// Returns one warning for each step that the user has to take. `unapproved` returns the
-    /// versions of an image's target that wait for an approval.
-    pub fn find_overrides<'k, 'u>(
+    /// `unapproved` returns the versions of an image's target that wait for an approval.
+    pub fn find_overrides<'u>(
         self,
-        kept: &'k [KeptImage],
+        kept: &[KeptImage],
         unapproved: impl Fn(&KeptImage) -> &'u [String],
         settings: &Settings,
-    ) -> Vec<Override<'k>> {
-        let mut overrides: Vec<Override<'_>> = Vec::new();
-        let mut first_of_step = BTreeMap::new();
-        for image in kept {
-            let how_to_run = self.how_to_run(image, unapproved(image), settings);
-            let Some(warning) = image.describe_override(&how_to_run, settings.applier) else {
-                continue;
+    ) -> Vec<Problem> {
+        let overrides = kept.iter().filter(|image| is_overridden(image)).map(|image| {
+            let problem = if has_same_repository(image.chart.trim(), &image.live) {
+                self.overridden_version(image, unapproved(image), settings)
+            } else {
+                image.ignored_move()
             };
-            let is_harmful = image.is_new_request();
-            let first = *first_of_step.entry(image.step()).or_insert(overrides.len());
-            let Some(earlier) = overrides.get_mut(first).filter(|_| image.is_behind_chart()) else {
-                overrides.push(Override { image, warning, is_harmful, others: Vec::new() });
-                continue;
-            };
-
-            earlier.is_harmful |= is_harmful;
-            // Another container of the same workload adds nothing to the warning.
-            if earlier.image.name != image.name {
-                earlier.others.push(&image.name);
-            }
-        }
-
-        for Override { warning, others, .. } in &mut overrides {
-            others.dedup();
-            if !others.is_empty() {
-                *warning =
-                    format!("{warning}. That also covers {} in its group", others.join(", "));
-            }
-        }
-        overrides
+            Problem { is_harmful: image.is_new_request(), ..problem }
+        });
+        overrides.collect()
     }
 
-    /// Says how to run the chart's image in place of a kept one.
-    pub(crate) fn how_to_run(
+    fn overridden_version(
         self,
         image: &KeptImage,
         unapproved: &[String],
         settings: &Settings,
-    ) -> String {
-        let workload = self.workloads.find(image.object_name());
-        if let Some(version) = workload.and_then(|workload| image.as_new_version(workload))
-            && let Some(steps) = self.how_to_migrate_first(&version, settings)
-        {
-            return steps;
-        }
-        if workload.is_none_or(|workload| self.find_skipped(workload).is_empty()) {
-            return image.how_to_run_chart_image(unapproved, settings);
+    ) -> Problem {
+        let past = image.past();
+        let mut ways = self.ways_to_run(image, unapproved, settings);
+        if past != Past::Clean {
+            ways.insert(0, image.keep_by_tag(settings));
         }
 
-        // The advice then is only `--accept-image`, which runs the hooks.
-        let only_by_helm = KeptImage { can_deploy: false, ..image.clone() };
-        let advice = only_by_helm.how_to_run_chart_image(&[], settings);
-        if unapproved.is_empty() || !image.is_behind_chart() {
-            return advice;
-        }
-        format!("{advice}. Do not approve that version instead, which skips the chart's hooks")
+        let doubt = match &image.change {
+            ChartChange::Unknown(why) => Some(why.clone()),
+            ChartChange::No | ChartChange::Yes => None,
+        };
+        image.to_problem(Harm::Overridden { versions: image.versions(), past, doubt }, ways)
     }
+}
+
+/// Whether the chart has changed the image, or names a higher version, and that is not applied.
+fn is_overridden(image: &KeptImage) -> bool {
+    let wanted = image.chart.trim();
+    let is_asked_for = image.change != ChartChange::No || image.is_behind_chart();
+    // A placeholder that is not an image reference was never meant to run.
+    let is_placeholder = parse_image(wanted).is_none();
+    // A version tag names the same image with or without its digest, but a fixed tag may point to a
+    // newer digest by now.
+    let is_running =
+        wanted == image.live || (is_pinned_as(wanted, &image.live) && has_version(wanted));
+
+    is_asked_for && !is_placeholder && !is_running && image.chart_tag != ChartTag::CatchingUp
 }
 
 #[cfg(test)]
@@ -94,13 +75,57 @@ mod tests {
     use crate::{
         Applier,
         chart::{Runs, tests::workloads},
-        history::ChartChange,
+        message::tests::to_line,
+        problem::merge,
+        refusal::tests::{ask, kept},
     };
+
+    /// See [`kept`] for the tags. `first_way` has some words of the first way out, if there is a
+    /// warning.
+    #[rstest]
+    #[case::lower("4.0 4.1 4.2", ChartTag::Untried, Some("release rollback web"))]
+    #[case::higher("4.0 4.10 4.2", ChartTag::Untried, Some("release deploy web 4.10 -n"))]
+    #[case::a_new_commit("a41f00c 9be01fa 07c3d1e", ChartTag::Untried, Some("release deploy web"))]
+    #[case::an_earlier_commit(
+        "a41f00c 9be01fa 07c3d1e",
+        ChartTag::Healthy,
+        Some("release rollback")
+    )]
+    #[case::another_digest("main#0 main#1 main#2", ChartTag::Untried, Some("--accept-image"))]
+    #[case::the_bare_tag("main#0 main main#2", ChartTag::Untried, Some("--accept-image"))]
+    #[case::in_doubt("? 4.1 4.2", ChartTag::Untried, Some("release rollback web"))]
+    #[case::rolled_back("4.3 4.3 4.2", ChartTag::Healthy, Some("the template to: `4.2`"))]
+    #[case::a_mirror("4.0 mirror/4.0 4.2", ChartTag::Untried, Some("has the running tag 4.2"))]
+    #[case::unchanged("4.1 4.1 4.2", ChartTag::Untried, None)]
+    #[case::what_runs("4.0 4.2 4.2", ChartTag::Untried, None)]
+    #[case::what_runs_with_a_digest("4.0 4.2 4.2#1", ChartTag::Untried, None)]
+    #[case::a_placeholder("4.0 {tag} 4.2", ChartTag::Untried, None)]
+    fn a_change_that_is_not_applied_gets_a_warning(
+        #[case] tags: &str,
+        #[case] chart_tag: ChartTag,
+        #[case] first_way: Option<&str>,
+    ) {
+        let kept = [KeptImage { chart_tag, ..kept(tags) }];
+
+        let warnings = ask("Deployment web FOLLOW app=:4.0", |chart, settings| {
+            chart.find_overrides(&kept, |_| &[], &settings)
+        });
+
+        assert_eq!(warnings.len(), usize::from(first_way.is_some()), "{warnings:?}");
+        for (mut warning, words) in warnings.into_iter().zip(first_way) {
+            assert!(to_line(&warning).contains("--accept-image"), "{warning:?}");
+            warning.ways.truncate(1);
+            assert!(to_line(&warning).contains(words), "{}", to_line(&warning));
+        }
+    }
 
     /// All followed containers run 4.2, and 4.5 waits for an approval.
     #[rstest]
     #[case::no_hook("Deployment web FOLLOW app=:4.5", "`kubectl release approve web 4.5")]
-    #[case::a_hook("Deployment web FOLLOW app=:4.5; hook schema run=:4.5", "Do not approve")]
+    #[case::a_hook(
+        "Deployment web FOLLOW app=:4.5; hook schema run=:4.5",
+        "the hooks that an approval would skip"
+    )]
     #[case::a_hook_and_a_migration(
         "Deployment web FOLLOW @before=schema app=:4.5; hook schema run=:4.5",
         "`kubectl release approve web 4.5"
@@ -108,12 +133,12 @@ mod tests {
     #[case::a_hook_of_another_member(
         "Deployment jobs @repo=acme/till @group=g app=r.example/jobs:4.5; \
          Deployment web @repo=acme/till @group=g app=:4.5; hook schema run=:4.5",
-        "hooks. That also covers web in its group"
+        "group shop/g: the chart's version 4.5 is overridden by the live 4.2. To run it with the hooks"
     )]
     #[case::an_argument(
         "Deployment api @repo=acme/till @group=g app=r.example/api:4.5; \
          Deployment web @repo=acme/till @group=g app=:4.5 --image=r.example/runner:4.5",
-        "in its group\nDeployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
+        "-n shop`\nDeployment shop/api: it runs 4.2, but an argument of Deployment web gets 4.5"
     )]
     fn one_warning_has_the_step_that_runs_the_migration(#[case] chart: &str, #[case] words: &str) {
         let settings = Settings::default();
@@ -139,10 +164,10 @@ mod tests {
         let kept: Vec<_> = kept.collect();
 
         let overrides = chart.find_overrides(&kept, |_| &waiting, &settings);
-        let advice = chart.build_advice(&kept, overrides, || workloads.to_vec());
+        let advice = merge(chart.build_advice(&kept, overrides, || workloads.to_vec()));
 
         assert!(advice[0].is_harmful && advice[1..].iter().all(|other| !other.is_harmful));
-        let lines: Vec<_> = advice.into_iter().map(|advice| advice.sentence).collect();
+        let lines: Vec<_> = advice.iter().map(to_line).collect();
         let line = lines.join("\n");
         assert!(line.contains(words), "{line}");
         assert_ne!(line.contains("release approve"), line.contains("--accept-image"), "{line}");

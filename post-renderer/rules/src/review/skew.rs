@@ -9,35 +9,20 @@ use belay_workload::{WorkloadKind, image::is_same_version};
 
 use super::application::Application;
 use crate::{
-    Applier,
+    Settings,
     chart::ChartWorkload,
     chart_tag::ChartTag,
     history::ChartChange,
-    kept::{KeptImage, KeptIndex, without_needless_digest},
+    kept::KeptImage,
+    kept_index::KeptIndex,
     parse_image,
+    problem::{AcceptReason, Harm, Place, Problem, Way, harm::version_of},
 };
-
-/// A message for Helm's log.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Advice {
-    /// Whether this is a warning and not only a hint. It is if the chart's change of an image is
-    /// not applied, or if a part of the application gets a newer version than the main workload.
-    pub is_harmful: bool,
-    pub sentence: String,
-}
-
-impl Advice {
-    pub(super) fn with_fix(self, fix: &str) -> Self {
-        Self { sentence: format!("{}. {fix}", self.sentence), ..self }
-    }
-}
 
 /// A container or an argument that has an image of the application.
 struct ImageUse<'a> {
-    /// What the message calls it.
-    name: String,
+    place: Place,
     workload: &'a ChartWorkload,
-    is_argument: bool,
     /// Its image in the chart.
     chart: &'a str,
     /// Set if it keeps another image than the chart's.
@@ -53,13 +38,13 @@ impl ImageUse<'_> {
     fn goes_ahead_of(&self, running: &KeptImage) -> bool {
         self.kept.is_none()
             && self.chart == running.chart
-            && !self.is_argument
+            && !matches!(self.place, Place::Argument { .. })
             && running.is_behind_chart()
     }
 }
 
-/// Says which parts run which version. Returns `None` if they all run the same one.
-pub(super) fn describe<'a>(application: &Application<'a>, kept: &KeptIndex<'a>) -> Option<Advice> {
+/// Finds which parts run which version. Returns `None` if they all run the same one.
+pub(super) fn find<'a>(application: &Application<'a>, kept: &KeptIndex<'a>) -> Option<Problem> {
     // The first part is the main workload.
     let parts = application.parts.iter();
     let images = parts.flat_map(|part| kept.of_workload(part.workload.object_name()));
@@ -84,16 +69,11 @@ pub(super) fn describe<'a>(application: &Application<'a>, kept: &KeptIndex<'a>) 
         return None;
     }
 
-    let others: Vec<_> = uses
-        .iter()
-        .map(|other| format!("{} gets {}", other.name, without_repository(other.image())))
-        .collect();
-    let version = without_repository(without_needless_digest(&running.live, &running.chart));
-    Some(Advice {
-        is_harmful: running.is_new_request()
-            && uses.iter().any(|other| other.goes_ahead_of(running)),
-        sentence: format!("{reference}: it runs {version}, but {}", others.join(", and ")),
-    })
+    let is_harmful =
+        running.is_new_request() && uses.iter().any(|other| other.goes_ahead_of(running));
+    let others = uses.iter().map(|other| (other.place.clone(), version_of(other.image())));
+    let harm = Harm::Skew { version: running.versions().running, others: others.collect() };
+    Some(Problem { is_harmful, ..Problem::of_workload(reference, harm, Vec::new()) })
 }
 
 /// The containers and arguments that the operator does not keep on the version of `reference`.
@@ -104,7 +84,7 @@ fn unfollowed_uses<'a>(
     kept: &KeptIndex<'a>,
 ) -> Vec<ImageUse<'a>> {
     let mut uses: Vec<ImageUse<'_>> = Vec::new();
-    let mut names = BTreeSet::new();
+    let mut places = BTreeSet::new();
     for part in &application.parts {
         let workload = part.workload;
         let followed = workload.followed();
@@ -126,25 +106,21 @@ fn unfollowed_uses<'a>(
                 continue;
             }
 
-            let name = if workload == reference {
-                format!("its container {}", container.name)
+            let place = if workload == reference {
+                Place::Container { name: container.name.to_string(), workload: None }
             } else {
-                workload.short_name()
+                Place::Workload(workload.short_name())
             };
-            if names.insert(name.clone()) {
-                uses.push(ImageUse {
-                    name,
-                    workload,
-                    is_argument: false,
-                    chart: &container.image,
-                    kept: kept_image,
-                });
+            if places.insert(place.clone()) {
+                uses.push(ImageUse { place, workload, chart: &container.image, kept: kept_image });
             }
         }
 
         for image in &part.arguments {
-            let name = format!("an argument of {}", workload.short_name());
-            uses.push(ImageUse { name, workload, is_argument: true, chart: image, kept: None });
+            let Some(parsed) = parse_image(image) else { continue };
+            let repository = parsed.repository().spelled().to_owned();
+            let place = Place::Argument { repository, workload: workload.short_name() };
+            uses.push(ImageUse { place, workload, chart: image, kept: None });
         }
     }
     uses
@@ -161,40 +137,28 @@ fn has_same_version(left: &str, right: &str) -> bool {
     is_same_version(left, right)
 }
 
-/// An image without its repository, to keep the message short.
-fn without_repository(image: &str) -> &str {
-    let name = image.rsplit('/').next().unwrap_or(image);
-    name.split_once(':').map_or(name, |(_, version)| version)
-}
-
 /// Warns about a hook that Helm 3 hides from the post-renderer, and that therefore gets the chart's
 /// image instead of a kept one. `hook` comes from the deployed revision, so it may have an earlier
 /// version.
-pub fn describe_hidden_hook(hook: &ChartWorkload, kept: &[KeptImage]) -> Option<Advice> {
+pub fn find_hidden_hook(
+    hook: &ChartWorkload,
+    kept: &[KeptImage],
+    settings: &Settings,
+) -> Option<Problem> {
     let kept = kept.iter().find(|kept| {
         kept.target.is_some()
             && !is_same_version(&kept.chart, &kept.live)
             && hook.runs_a_version_of(&kept.chart)
     })?;
 
-    let accept = if kept.is_behind_chart() {
-        format!(", or {}", Applier::Helm.accept_advice(None))
-    } else {
-        String::new()
-    };
-    Some(Advice {
-        is_harmful: kept.is_behind_chart() && kept.chart_tag == ChartTag::Untried,
-        sentence: format!(
-            "the hook {} {} runs {} and {} runs {}, because Helm 3 hides hooks from \
-             post-renderers. To run one version, use Helm 4, or set the chart's tag to the running \
-             one{accept}",
-            hook.kind,
-            hook.name,
-            kept.chart,
-            kept.workload_name(),
-            without_needless_digest(&kept.live, &kept.chart),
-        ),
-    })
+    let mut ways = vec![kept.keep_by_tag(settings), Way::StopHidingHooks];
+    if kept.is_behind_chart() {
+        ways.push(kept.accept(AcceptReason::Run, settings));
+    }
+
+    let is_harmful = kept.is_behind_chart() && kept.chart_tag == ChartTag::Untried;
+    let harm = Harm::HiddenHook { hook: hook.short_name(), versions: kept.versions() };
+    Some(Problem { is_harmful, ..kept.to_problem(harm, ways) })
 }
 
 #[cfg(test)]
@@ -203,7 +167,11 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::chart::{Chart, Runs, tests::workloads};
+    use crate::{
+        Applier,
+        chart::{Chart, Runs, tests::workloads},
+        message::tests::to_line,
+    };
 
     /// The container `app` of the Deployment `web` keeps 4.2. `expected` has some words of the only
     /// line, and whether `--strict` refuses it.
@@ -225,7 +193,7 @@ mod tests {
     )]
     #[case::a_member_of_another_kind(
         "Deployment web FOLLOW @group=g app=:4.0; StatefulSet queue FOLLOW @group=g run=:4.0",
-        Some(("StatefulSet queue gets 4.0. `kubectl release doctor`", false)),
+        Some(("StatefulSet queue gets 4.0. To check whether", false)),
     )]
     #[case::a_scaled_job("Deployment web FOLLOW app=:4.0; ScaledJob batch run=:4.0", Some(("ScaledJob batch gets 4.0. Belay cannot update", false)))]
     #[case::another_image_ahead("Deployment web FOLLOW app=:4.5; Deployment jobs run=r.example/jobs:4.5", Some(("Deployment jobs gets 4.5", false)))]
@@ -258,12 +226,12 @@ mod tests {
 
         let mut skews = chart.build_advice(&kept, Vec::new(), || workloads.to_vec());
         let hooks = workloads.iter().filter(|hook| hook.runs == Runs::AtUpgrades);
-        skews.extend(hooks.filter_map(|hook| describe_hidden_hook(hook, &kept)));
+        skews.extend(hooks.filter_map(|hook| find_hidden_hook(hook, &kept, &Settings::default())));
 
         assert_eq!(skews.len(), usize::from(expected.is_some()), "{skews:?}");
         if let Some((words, is_harm)) = expected {
             assert!(
-                skews[0].sentence.contains(words) && skews[0].is_harmful == is_harm,
+                to_line(&skews[0]).contains(words) && skews[0].is_harmful == is_harm,
                 "{skews:?}"
             );
         }

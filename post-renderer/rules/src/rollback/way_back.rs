@@ -17,9 +17,9 @@ use belay_workload::{
 };
 use serde_json::Value;
 
-use super::{Danger, Removal, RemovedWorkload};
+use super::RemovedWorkload;
 use crate::{
-    ImageQuestion, Settings, kept::is_higher, record::Record, refusal::save_versions, tag_of,
+    ImageQuestion, Settings, message::save_versions, record::Record, tag_of, versions::is_higher,
 };
 
 /// A running image that an accepted one replaces, or has replaced in a failed upgrade.
@@ -182,56 +182,19 @@ pub fn how_to_restore(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Op
     ))
 }
 
-/// Says how to make an upgrade that is refused for these dangers, so that Helm can undo it.
-/// `way_back` says how to undo it once it has succeeded.
-pub fn how_to_prepare(
-    record: &Record,
-    dangers: &[Danger],
-    way_back: &str,
-    settings: &Settings,
-) -> String {
-    // Both shortcuts leave images stripped, so they need an upgrade in which that is safe.
-    let only_removes =
-        settings.may_strip() && dangers.iter().all(|danger| danger.removal.is_some());
-    let mut workloads = Vec::new();
-    for danger in dangers {
-        if let Some(Removal::Workload(workload)) = &danger.removal {
-            workloads.push(workload.clone());
-        }
-    }
-
-    if only_removes && workloads.len() == dangers.len() {
-        return format!(
-            "Run `{}`, and then the same upgrade again. {}. If the old workload must not run \
-             beside the new chart, take the way with two upgrades in Belay's \
-             docs/reference/rules/helm.md#removing-or-renaming-a-workload",
-            for_each(&workloads, "annotate", " helm.sh/resource-policy=keep", settings),
-            how_to_delete(&workloads, way_back, settings),
-        );
-    }
-
-    let option = if only_removes { ", with `--post-renderer-args=--mode=strip`" } else { "" };
-    format!(
-        "First upgrade once without this change: with Helm 4, belay and \
-         `--post-renderer-args=--mode=preserve`, to {}. Then run this upgrade again{option}",
-        describe_revision(record, settings)
-    )
-}
-
 /// Says how to remove workloads that Helm leaves in place although the chart has dropped them.
 pub fn how_to_delete(workloads: &[RemovedWorkload], way_back: &str, settings: &Settings) -> String {
     format!(
         "Helm keeps a workload that has helm.sh/resource-policy=keep. To remove it, run `{}` as \
          soon as the upgrade has succeeded. Until then it goes on running, without the ConfigMaps \
          that Helm removes. Afterwards, {way_back}",
-        for_each(workloads, "delete", "", settings)
+        commands_to_delete(workloads, settings)
     )
 }
 
-/// Joins one command of kubectl for each workload.
-fn for_each(workloads: &[RemovedWorkload], verb: &str, rest: &str, settings: &Settings) -> String {
+fn commands_to_delete(workloads: &[RemovedWorkload], settings: &Settings) -> String {
     let commands = workloads.iter().map(|RemovedWorkload { resource, namespace }| {
-        let arguments = format!("{verb} {} -n {}{rest}", quote(resource), quote(namespace));
+        let arguments = format!("delete {} -n {}", quote(resource), quote(namespace));
         settings.cluster_flags.kubectl(arguments)
     });
     commands.collect::<Vec<_>>().join(" && ")

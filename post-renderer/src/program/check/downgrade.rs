@@ -10,7 +10,8 @@ use belay_render_rules::{
     history::PreviousObject,
     jobs,
     kept::Following,
-    refusal::{Downgrade, PassedImage, Refusal, Standing},
+    problem::Problem,
+    refusal::{Downgrade, PassedImage, Standing},
     replicas::ApiKind,
 };
 use belay_workload::{WorkloadKind, annotations::LastApply, stored::piped::Piped};
@@ -32,8 +33,7 @@ pub(super) fn find_older_images(
     run: &Run<'_>,
     related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
-) -> Vec<Refusal> {
-    let prefix = &run.context.cli.annotation_prefix;
+) -> Vec<Problem> {
     // A member that goes to the version of its group may go down.
     let pods = decisions.pods.iter().filter(|pod| !pod.workload.scanned.is_hook && !pod.catches_up);
     let refusals = pods.filter_map(|pod| {
@@ -41,7 +41,8 @@ pub(super) fn find_older_images(
             .filter(|(_, verdict)| matches!(verdict.decision, ImageDecision::Pass { .. }))
             .filter(|(_, verdict)| !verdict.is_accepted)
             .filter_map(|(container, _)| passed_image(run, related, pod, container))
-            .find_map(|image| image.refuse_older(prefix, &run.settings))
+            .find_map(|image| image.refuse_older(&run.settings))
+            .map(|refusal| refusal.in_group(pod.workload.group()))
     });
     refusals.collect()
 }
@@ -101,7 +102,7 @@ pub(super) fn find_renamed(
     reader: &Reader,
     decisions: &Decisions<'_>,
     report: &mut Report,
-) -> Vec<Refusal> {
+) -> Vec<Problem> {
     let created: Vec<_> =
         pods_without_acceptance(run, decisions).filter(|pod| pod.workload.is_missing()).collect();
     if created.is_empty() {
@@ -146,7 +147,7 @@ fn find_renamed_in_pipe(
     reader: &Reader,
     created: &[&PodVerdicts<'_>],
     report: &mut Report,
-) -> Vec<Refusal> {
+) -> Vec<Problem> {
     let mut lists = BTreeMap::new();
     let mut refusals = Vec::new();
     for pod in created.iter().filter(|pod| pod.workload.target_key().is_some()) {
@@ -173,7 +174,7 @@ fn find_renamed_in_pipe(
 
 /// Compares the images of a workload that kubectl creates with those of a `live` one that the
 /// operator has updated.
-fn compare_files(run: &Run<'_>, created: &PodVerdicts<'_>, live: &Value) -> Option<Refusal> {
+fn compare_files(run: &Run<'_>, created: &PodVerdicts<'_>, live: &Value) -> Option<Problem> {
     let prefix = &run.context.cli.annotation_prefix;
     let annotations = BTreeMap::deserialize(&live["metadata"]["annotations"]).ok()?;
     if !annotations.contains_key(&prefix.key(AnnotationKey::Release)) {
@@ -216,7 +217,7 @@ fn compare(
     created: &PodVerdicts<'_>,
     stored: PreviousObject<'_>,
     live: &Value,
-) -> Option<Refusal> {
+) -> Option<Problem> {
     let PodVerdicts { workload, order, .. } = created;
     let downgrade = created.containers().find_map(|(container, verdict)| {
         let chart = verdict.decision.image().or(container.image.as_deref())?;
@@ -236,8 +237,9 @@ fn refuse_rename(
     created: &PodVerdicts<'_>,
     downgrade: Downgrade<'_>,
     dropped: &Value,
-) -> Refusal {
+) -> Problem {
     let ObjectRef { kind, namespace, name, .. } = ObjectRef::from_object(dropped, "");
-    let dropped = format!("{kind} {name}");
-    downgrade.refuse_rename(created.workload.to_string(), &dropped, namespace, &run.settings)
+    let dropped = ObjectName { kind, namespace, name };
+    let refusal = downgrade.refuse_rename(created.workload.object_name(), dropped, &run.settings);
+    refusal.in_group(created.workload.group())
 }

@@ -7,7 +7,8 @@ use belay_render_rules::{
     ImageDecision, Settings,
     chart::{Chart, ChartWorkload},
     kept::{self, Following},
-    refusal::{NewVersion, Refusal},
+    problem::Problem,
+    refusal::NewVersion,
 };
 
 use crate::{
@@ -24,7 +25,7 @@ pub(super) fn find_refusals(
     decisions: &Decisions<'_>,
     chart: Chart<'_>,
     report: &mut Report,
-) -> Vec<Refusal> {
+) -> Vec<Problem> {
     let mut refusals = check_hooks(run, related, decisions, chart);
     refusals.extend(check_new_versions(run, related, decisions, chart, report));
     refusals
@@ -35,7 +36,7 @@ fn check_hooks(
     related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
     chart: Chart<'_>,
-) -> Vec<Refusal> {
+) -> Vec<Problem> {
     let source = HookSource::find(run, &related.dry_run);
     let has_earlier_hooks = matches!(source, HookSource::LastRevision(_));
     // The last revision's hooks say nothing about manifests that are only printed.
@@ -62,11 +63,12 @@ fn check_new_versions(
     decisions: &Decisions<'_>,
     chart: Chart<'_>,
     report: &mut Report,
-) -> Vec<Refusal> {
+) -> Vec<Problem> {
     let targets: Vec<_> = decisions.pods.iter().map(|pod| pod.workload.target_name()).collect();
     let may_skip = run.context.cli.skip_migration;
 
     let mut versions = Vec::new();
+    let mut accepted = Vec::new();
     for (pod, target) in decisions.pods.iter().zip(&targets) {
         let workload = pod.workload;
         for (container, verdict) in pod.containers() {
@@ -102,13 +104,12 @@ fn check_new_versions(
 
             if verdict.is_accepted || waived.is_some() {
                 let question = workload.question(container);
-                let Run { settings, .. } = run;
-                report.hint([kept::describe_acceptance(
-                    &question, running, waived, &pod.order, settings,
-                )]);
+                let acceptance = kept::report_acceptance(&question, running, waived, &pod.order);
+                accepted.push(acceptance.in_group(workload.group()));
             }
         }
     }
+    report.add_problems(accepted, run.wording());
 
     // Helm 3 shows a preview no hooks, so only the upgrade itself can tell whether one migrates.
     if may_skip || (run.context.is_preview() && !run.is_helm_4) {

@@ -44,6 +44,6 @@ pub(super) fn check_output(
     if let Some(chart) = chart {
         review::review_chart(run, related, decisions, chart, report);
     }
-    report.hint(rollout::find_hints(run, decisions));
+    report.add_problems(rollout::find_problems(run, decisions), run.wording());
     Ok(avoided)
 }

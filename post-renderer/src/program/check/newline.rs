@@ -6,10 +6,7 @@
 use std::cell::LazyCell;
 
 use belay_ownership::{Element, FieldPath};
-use belay_render_rules::{
-    ObjectName,
-    refusal::{Refusal, describe_lost_newline},
-};
+use belay_render_rules::{ObjectName, problem::Problem, refusal::lost_newline};
 use serde_json::Value;
 
 use crate::{
@@ -26,7 +23,7 @@ const CUTTING_VERSIONS: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
 
 /// Refuses a loss that a newer Helm avoids, and warns of the others. For those, the user of a public
 /// chart would have no way through.
-pub(super) fn check(run: &Run<'_>, report: &mut Report) -> Vec<Refusal> {
+pub(super) fn check(run: &Run<'_>, report: &mut Report) -> Vec<Problem> {
     let Run { context, manifest, observed, .. } = run;
     if !run.is_helm_4 {
         return Vec::new();
@@ -60,11 +57,11 @@ pub(super) fn check(run: &Run<'_>, report: &mut Report) -> Vec<Refusal> {
         };
 
         let ObjectRef { kind, namespace, name, .. } = observed.object_ref(object);
-        let loss = describe_lost_newline(ObjectName { kind, namespace, name }, &path, is_certain);
+        let loss = lost_newline(ObjectName { kind, namespace, name }, path, is_certain);
         if is_certain && *helm_cuts {
             refusals.push(loss);
         } else {
-            report.warn([loss.to_string()]);
+            report.add_problems([loss], run.wording());
         }
     }
     refusals

@@ -1,6 +1,13 @@
 //! Refuses a run that would start the wrong version, skip its migration or lose a setting.
 
-use belay_render_rules::{chart::Chart, kept::KeptImage, refusal::Refusal};
+use std::collections::BTreeMap;
+
+use belay_render_rules::{
+    chart::Chart,
+    kept::KeptImage,
+    message::Message,
+    problem::{Problem, merge},
+};
 
 use super::{downgrade, migration, newline, replacement};
 use crate::{
@@ -31,12 +38,32 @@ pub(super) fn check(
     refusals.extend(replacement::find_refusals(run));
     refusals.extend(newline::check(run, report));
 
+    let mut refusals = merge(refusals);
+    check_saved_versions(run, reader, &mut refusals);
+    let messages = refusals.iter().map(|refusal| run.wording().to_message(refusal));
+
     // Whoever asks for an explanation wants to see all decisions.
     if refusals.is_empty() || run.context.cli.explain {
-        report.warn(refusals.iter().map(|refusal| format!("an upgrade is refused: {refusal}")));
+        report.warn(messages.map(|Message { problem, ways }| Message {
+            problem: format!("an upgrade is refused: {problem}"),
+            ways,
+        }));
         return Ok(());
     }
-    Err(RunError::Refused { refusals, applier: run.settings.applier })
+    Err(RunError::Refused(messages.collect()))
+}
+
+/// Reads whether `kubectl release values` would work, if a refusal advises it. That command reads
+/// the same Releases, so it is not advised if they cannot be listed.
+fn check_saved_versions(run: &Run<'_>, reader: &Reader, refusals: &mut [Problem]) {
+    let mut by_namespace = BTreeMap::new();
+    for refusal in refusals.iter_mut().filter(|refusal| refusal.advises_saved_versions()) {
+        let releases =
+            by_namespace.entry(refusal.subject.namespace.clone()).or_insert_with_key(|namespace| {
+                reader.list_all_releases(namespace).unwrap_or_default()
+            });
+        refusal.check_saved_versions(releases, run.observed.deployed_record());
+    }
 }
 
 fn check_images(
@@ -44,7 +71,7 @@ fn check_images(
     related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
     chart: Chart<'_>,
-) -> Vec<Refusal> {
+) -> Vec<Problem> {
     // A pipe that does not know what the file said last time cannot tell a request from an old
     // file, unless the version is new.
     let can_tell =

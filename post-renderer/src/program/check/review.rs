@@ -33,7 +33,7 @@ pub(super) fn review_chart(
         let hooks = manifests
             .filter(|manifest| record.hooks_with_chart_image.contains(manifest))
             .flat_map(|manifest| parse_hooks(run, manifest));
-        advice.extend(hooks.filter_map(|hook| skew::describe_hidden_hook(&hook, kept)));
+        advice.extend(hooks.filter_map(|hook| skew::find_hidden_hook(&hook, kept, &run.settings)));
     }
 
     let overrides = chart.find_overrides(kept, |image| unapproved(related, image), &run.settings);
@@ -47,8 +47,5 @@ pub(super) fn review_chart(
         }
     };
     advice.extend(chart.build_advice(kept, overrides, earlier_workloads));
-
-    for advice in advice {
-        report.advise(advice);
-    }
+    report.add_problems(advice, run.wording());
 }

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use belay_render_rules::problem::Problem;
+
 use crate::program::{decide::Decisions, read::Run};
 
-pub(super) fn find_hints(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<String> {
+pub(super) fn find_problems(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<Problem> {
     if !run.context.is_deploying() {
         return Vec::new();
     }
     // A program that embeds Helm does not show whether it waits.
     let waits = run.context.parent.helm().is_none_or(|helm| helm.waits || helm.rollback_on_failure);
 
-    let mut hints = Vec::new();
+    let mut problems = Vec::new();
     let mut described = BTreeSet::new();
     for kept in decisions.kept.iter().filter(|kept| kept.target.is_some()) {
         let name = kept.workload_name();
@@ -20,8 +22,8 @@ pub(super) fn find_hints(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<String
 
         // The rollout of the previous upgrade is worth a line only if Helm is going to wait for it.
         if (waits || !live.is_last_changed_by_helm()) && described.insert(name) {
-            hints.extend(live.rollout.describe(kept, &run.settings));
+            problems.extend(live.rollout.to_problem(kept));
         }
     }
-    hints
+    problems
 }

@@ -6,7 +6,7 @@ use belay_render_rules::{
     accept::{self, AcceptImage, Candidate},
     chart_tag::TagFacts,
     history::ChartChange,
-    kept::is_higher,
+    versions::is_higher,
 };
 
 use super::{
@@ -42,6 +42,7 @@ pub(super) fn apply(
     let changed: BTreeSet<_> = changed.map(|candidate| candidate.chart).collect();
     let others = Candidate::representatives(&candidates);
 
+    let mut skipped = Vec::new();
     for pod in pods {
         let workload = pod.workload;
         for (container, verdict) in pod.containers_mut() {
@@ -53,9 +54,11 @@ pub(super) fn apply(
                 candidate.is_changed |= workload.is_missing() && changed.contains(candidate.chart);
                 candidate.is_meant(&others, &run.settings)
             };
-            report.hint(accept::decide(&question, verdict, following, is_meant, &run.settings));
+            let problem = accept::decide(&question, verdict, following, is_meant, &run.settings);
+            skipped.extend(problem.map(|problem| problem.in_group(workload.group())));
         }
     }
+    report.add_problems(skipped, run.wording());
     Ok(())
 }
 
@@ -93,11 +96,7 @@ fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
         if !is_in_chart {
             let workloads =
                 run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();
-            return Err(RunError::NoSuchWorkload {
-                name: value.clone(),
-                workloads,
-                applier: run.settings.applier,
-            });
+            return Err(RunError::NoSuchWorkload { name: value.clone(), workloads });
         }
     }
     Ok(())

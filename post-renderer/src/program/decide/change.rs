@@ -3,7 +3,7 @@
 use belay_render_rules::{
     chart_tag::{ChartTag, TagFacts},
     history::ChartChange,
-    kept,
+    versions,
 };
 use belay_workload::{image::is_satisfied_by, order::Order};
 
@@ -30,7 +30,7 @@ pub(crate) fn change_in_chart(
         // Without Helm, there may never be a revision to compare with. Only a higher version is
         // certainly a change.
         let is_higher =
-            live.is_some_and(|live| kept::is_higher(&related.order_of(workload), chart, live));
+            live.is_some_and(|live| versions::is_higher(&related.order_of(workload), chart, live));
         return if is_higher { ChartChange::Yes } else { ChartChange::No };
     }
 

@@ -34,15 +34,17 @@ pub(super) fn decide<'a>(
         findings.map(|(in_chart, found)| (in_chart.object_name(), (in_chart, found))).collect();
 
     let mut values = BTreeMap::new();
+    let mut waits = Vec::new();
     for workload in annotated {
         let Some(&(in_chart, found)) = findings.get(&workload.object_name()) else { continue };
 
         let checked = found.to_checked(are_hooks_known, workload.live_checked());
         if checked != Checked::NoHook && run.context.is_deploying() {
-            report.hint(chart.describe_wait(in_chart, why_unseen.as_deref()));
+            waits.extend(chart.find_wait(in_chart, why_unseen.as_deref()));
         }
         values.insert(workload.object_name(), checked);
     }
+    report.add_problems(waits, run.wording());
     values
 }
 

@@ -9,7 +9,8 @@ use belay_render_rules::{
     hooks::is_hook,
     is_secret,
     jobs::{self, HookOrJob},
-    kept::{KeptImage, KeptIndex},
+    kept::KeptImage,
+    kept_index::KeptIndex,
     replicas,
 };
 use memchr::memmem::Finder;

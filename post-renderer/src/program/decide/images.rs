@@ -8,15 +8,18 @@ use std::{
 use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     Followed, ImageDecision, ImageVerdict, LiveState, Mode,
+    chart_tag::TagFacts,
     chart_value::ChartValue,
-    kept::{self, Following, KeptImage, KeptIndex},
+    kept::{self, Following, KeptImage},
+    kept_index::KeptIndex,
+    problem::Problem,
     recreated,
 };
 use belay_workload::order::Order;
 
 use super::{
     ChartValueComment, FieldLocation, accept,
-    change::{change_in_chart, classify_tag, earlier_image, is_from_failed_upgrade},
+    change::{change_in_chart, earlier_image, is_from_failed_upgrade, tag_facts},
     preview,
 };
 use crate::{
@@ -56,6 +59,11 @@ impl<'a> PodVerdicts<'a> {
         &mut self,
     ) -> impl Iterator<Item = (&'a Container, &mut ImageVerdict)> {
         self.workload.scanned.containers.iter().zip(&mut self.verdicts)
+    }
+
+    pub(super) fn refusals(&self) -> impl Iterator<Item = Problem> {
+        let refusals = self.verdicts.iter().filter_map(|verdict| verdict.refusal.clone());
+        refusals.map(|refusal| refusal.in_group(self.workload.group()))
     }
 
     /// If the workload is recreated, returns the image that it ran before.
@@ -403,6 +411,10 @@ fn kept_image<'a>(
         workload.question(container).live,
         LiveState::Found(object) if object.followed == Followed::Yes
     );
+    let order = related.order_of(workload);
+    let facts = tag_facts(related, workload, container, live, &order);
+    let setback = facts.map(|facts| facts.find_setback(&run.context.cli.annotation_prefix));
+
     Some(KeptImage {
         kind: workload.scanned.kind.to_string(),
         namespace: workload.namespace.to_owned(),
@@ -416,8 +428,9 @@ fn kept_image<'a>(
         change: change_in_chart(run, related, workload, container, Some(live)),
         earlier: earlier_image(workload, container, live).map(str::to_owned),
         is_from_failed_upgrade: is_from_failed_upgrade(workload, container, live),
-        chart_tag: classify_tag(related, workload, container, live),
-        order: related.order_of(workload),
+        chart_tag: facts.map(TagFacts::classify).unwrap_or_default(),
+        setback: setback.unwrap_or_default(),
+        order,
     })
 }
 

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_api::annotations::Checked;
 use belay_render_rules::{
     FieldDecision, FieldVerdict, ImageDecision, ObjectName, chart::Workloads,
-    chart_value::ChartValue, kept::KeptImage,
+    chart_value::ChartValue, kept::KeptImage, message::Message, problem::merge,
 };
 use serde_json::{Map, Value};
 
@@ -97,7 +97,7 @@ impl<'a> Decisions<'a> {
                 .map(|(workload, position)| (workload.object_name(), position))
                 .collect();
         }
-        if !run.context.cli.offline && decisions.failures().is_empty() {
+        if !run.context.cli.offline && !decisions.has_failed() {
             let kept = images::kept_images(run, related, &decisions.pods);
             decisions.fields = fields::decide(run, related, &kept, report);
         }
@@ -125,7 +125,7 @@ impl<'a> Decisions<'a> {
         // verdicts about Jobs, which alone name a container, are merged only after those are
         // collected.
         self.merge_image_verdicts(|verdict| verdict.container.is_none());
-        if self.failures().is_empty() {
+        if !self.has_failed() {
             self.kept = images::kept_images(run, related, &self.pods);
         }
         self.merge_image_verdicts(|verdict| verdict.container.is_some());
@@ -141,9 +141,8 @@ impl<'a> Decisions<'a> {
         }
 
         self.add_to_report(run, report);
-        let failures = self.failures();
-        if !failures.is_empty() {
-            return Err(RunError::Verdicts(failures));
+        if self.has_failed() {
+            return Err(self.to_error(run));
         }
 
         self.chart = chart::collect_workloads(run, related, !self.kept.is_empty());
@@ -182,35 +181,54 @@ impl<'a> Decisions<'a> {
         });
     }
 
-    /// Returns the messages of all failed verdicts. Containers that fail for the same cause share
-    /// one message.
-    fn failures(&self) -> Vec<String> {
+    fn has_failed(&self) -> bool {
+        let mut images = self.pods.iter().flat_map(|pod| &pod.verdicts);
+        images.any(|verdict| matches!(verdict.decision, ImageDecision::Fail { .. }))
+            || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Fail)
+    }
+
+    fn to_error(&self, run: &Run<'_>) -> RunError {
+        let refusals = merge(self.pods.iter().flat_map(PodVerdicts::refusals));
+        let refusals = refusals.iter().map(|refusal| run.wording().to_message(refusal));
+
+        let errors = self.describe_errors();
+        if errors.is_empty() {
+            return RunError::Refused(refusals.collect());
+        }
+        RunError::Verdicts(errors.into_iter().map(Message::new).chain(refusals).collect())
+    }
+
+    /// Describes the verdicts that fail and are no refusals. Containers that fail for the same
+    /// cause share one line.
+    fn describe_errors(&self) -> Vec<String> {
         struct Failure<'v> {
             cause: &'v str,
-            sentence: &'v str,
+            container: String,
             /// How many more containers fail for this cause.
             others: usize,
         }
 
         let mut failures: Vec<Failure<'_>> = Vec::new();
-        for verdict in self.pods.iter().flat_map(|pod| &pod.verdicts) {
-            let ImageDecision::Fail { reason } = &verdict.decision else { continue };
-            match failures.iter_mut().find(|failure| failure.cause == reason) {
-                Some(failure) => failure.others += 1,
-                None => {
-                    failures.push(Failure {
-                        cause: reason,
-                        sentence: &verdict.sentence,
-                        others: 0,
-                    });
+        for pod in &self.pods {
+            for (container, verdict) in
+                pod.containers().filter(|(_, verdict)| verdict.refusal.is_none())
+            {
+                let ImageDecision::Fail { reason } = &verdict.decision else { continue };
+                if let Some(failure) = failures.iter_mut().find(|failure| failure.cause == reason) {
+                    failure.others += 1;
+                    continue;
                 }
+
+                let name = container.name.as_deref().unwrap_or_default();
+                let container = format!("{} {name}", pod.workload);
+                failures.push(Failure { cause: reason, container, others: 0 });
             }
         }
 
-        let images = failures.iter().map(|Failure { sentence, others, .. }| match others {
-            0 => (*sentence).to_owned(),
-            1 => format!("{sentence} and 1 more container"),
-            count => format!("{sentence} and {count} more containers"),
+        let images = failures.iter().map(|Failure { cause, container, others }| match others {
+            0 => format!("{container}: {cause}"),
+            1 => format!("{container} and 1 more container: {cause}"),
+            count => format!("{container} and {count} more containers: {cause}"),
         });
         let fields =
             self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);

@@ -1,8 +1,6 @@
 //! Puts the decisions into the report, with the warnings that concern the whole run.
 
-use belay_render_rules::{
-    Applier, ApplyMode, ImageDecision, Settings, review::skew::Advice, rollback::stripped_fields,
-};
+use belay_render_rules::{Applier, ApplyMode, ImageDecision, Settings, rollback::stripped_fields};
 
 use super::Decisions;
 use crate::{
@@ -11,7 +9,7 @@ use crate::{
         cli::Fields,
         read::{DetectedApply, NamedRisk, Run},
     },
-    report::{Fact, Line, Report},
+    report::{Advice, Fact, Line, Report},
 };
 
 impl Decisions<'_> {
@@ -76,12 +74,13 @@ impl Decisions<'_> {
                 if let ImageDecision::Pass { warning: Some(warning) } = &verdict.decision
                     && !verdict.is_accepted
                 {
-                    report.problems.warnings.push(match run.settings.applier {
+                    let sentence = match run.settings.applier {
                         Applier::Helm => verdict.sentence.clone(),
                         Applier::Kubectl => {
                             format!("{workload}: {}: {warning}", container.full_name())
                         }
-                    });
+                    };
+                    report.problems.warnings.push(sentence.into());
                 }
                 report.decisions.push(Line {
                     decision: (&verdict.decision).into(),

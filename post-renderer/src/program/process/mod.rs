@@ -4,6 +4,7 @@ mod alert;
 pub(super) mod error;
 pub mod exit;
 pub(super) mod input;
+mod messages;
 pub(super) mod output;
 pub(super) mod reporter;
 pub(super) mod watchdog;

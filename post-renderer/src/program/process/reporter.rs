@@ -8,14 +8,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use belay_render_rules::{Applier, one_line};
+use belay_render_rules::{message::Message, one_line};
 
 use crate::{
     program::{
         cli::{Format, Reporting},
         process::{alert, output},
     },
-    report::{Level, Report, file},
+    report::{Failure, Report, file},
 };
 
 /// Tells the user how the run ended. Clones share the progress, so any thread can report a failure.
@@ -33,8 +33,7 @@ pub(crate) struct Reporter {
 
 /// A failure that has been reported everywhere but on this process's standard error.
 pub(crate) struct ReportedFailure {
-    /// The lines of the error, followed by the path of the report.
-    error: String,
+    error: Failure,
     /// Whether the error is on Helm's standard error.
     pub(crate) has_reached_helm: bool,
 }
@@ -70,7 +69,7 @@ impl Reporter {
             default_hook(info);
             let location = info.location().map(|line| format!(" at {line}")).unwrap_or_default();
             let why = format!("an internal error{location}; please report it as a bug");
-            reporter.fail(reporter.progress(), &[why]);
+            reporter.fail(reporter.progress(), vec![why.into()]);
         }));
     }
 
@@ -78,23 +77,20 @@ impl Reporter {
     pub(crate) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
-        self.alert(&report.shown_problems().lines());
-        match report.applier {
-            Applier::Helm => text,
-            Applier::Kubectl => report.to_summary(),
-        }
+        self.alert(&report.problems.lines());
+        if report.is_brief { report.to_summary() } else { text }
     }
 
     /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
     /// visibly.
-    pub(crate) fn fail(&self, report: Report, reasons: &[String]) {
+    pub(crate) fn fail(&self, report: Report, messages: Vec<Message>) {
         let ReportedFailure { error, has_reached_helm } =
-            self.fail_without_stderr(&report, reasons);
-        let lines = format!("belay: {}\n", mark_errors(&error).join("\nbelay: "));
+            self.fail_without_stderr(&report, messages);
+        let lines = format!("belay: {}\n", error.lines().join("\nbelay: "));
         let text = match self.format {
             // Helm 3 prints our standard error too, and would repeat the error.
             Format::Text if has_reached_helm => report.into_settings_text(),
-            Format::Text if report.applier == Applier::Kubectl => lines,
+            Format::Text if report.is_brief => lines,
             Format::Text => Report { succeeded: false, ..report }.to_text() + &lines,
             Format::Json => Report { succeeded: false, error: Some(error), ..report }.to_json(),
         };
@@ -106,19 +102,21 @@ impl Reporter {
     pub(crate) fn fail_without_stderr(
         &self,
         report: &Report,
-        reasons: &[String],
+        messages: Vec<Message>,
     ) -> ReportedFailure {
         if self.writes_manifests {
             output::write_failure();
         }
 
-        let why = reasons.iter().map(|reason| one_line(reason)).collect::<Vec<_>>().join("\n");
-        let failed = Report { succeeded: false, error: Some(why.clone()), ..report.clone() };
-        let error = match self.save(&self.format(&failed)) {
-            Some(path) => why + &format!("; report: {}", one_line(&path.to_string_lossy())),
-            None => why + "; no report could be kept",
-        };
-        let has_reached_helm = self.alert(&mark_errors(&error));
+        let mut error = Failure { messages, place_of_report: None };
+        let failed = Report { succeeded: false, error: Some(error.clone()), ..report.clone() };
+        // The path has a line of its own, because the line before it may end with a command.
+        error.place_of_report = Some(match self.save(&self.format(&failed)) {
+            Some(path) => format!("report: {}", one_line(&path.to_string_lossy())),
+            None => "no report could be kept".to_owned(),
+        });
+
+        let has_reached_helm = self.alert(&error.lines());
         ReportedFailure { error, has_reached_helm }
     }
 
@@ -140,10 +138,6 @@ impl Reporter {
     fn alert(&self, lines: &[String]) -> bool {
         !self.quiet && alert::show(self.helm_id, lines)
     }
-}
-
-fn mark_errors(error: &str) -> Vec<String> {
-    error.lines().map(|line| Level::Error.mark(line)).collect()
 }
 
 #[cfg(test)]

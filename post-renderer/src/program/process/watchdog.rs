@@ -122,7 +122,7 @@ fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
     // A run that has got as far as `succeeded` was writing its output.
     let written =
         if progress.succeeded { "the output is incomplete" } else { "nothing was written" };
-    reporter.fail(progress, &[format!("{why}; {written}")]);
+    reporter.fail(progress, vec![format!("{why}; {written}").into()]);
 
     if let Some(signal) = signal.filter(|signal| FATAL_SIGNALS.contains(signal)) {
         // This ends the process. If it cannot, the exit below does.

@@ -121,6 +121,17 @@ impl Reader {
         lists
     }
 
+    /// Lists the Releases of all targets in a namespace.
+    pub(crate) fn list_all_releases(&self, namespace: &str) -> Result<Vec<Release>, FetchError> {
+        let kind = ApiKind {
+            api_version: &Release::api_version(&()),
+            kind: &Release::kind(&()),
+            plural: &Release::plural(&()),
+        };
+        let listed = self.list(kind, namespace)?.into_iter();
+        Ok(listed.filter_map(|release| serde_json::from_value(release).ok()).collect())
+    }
+
     /// Lists a kind in a namespace.
     pub(crate) fn list(
         &self,

@@ -11,8 +11,8 @@ use belay_render_rules::{
     history::ChartChange,
     hooks::is_hook,
     jobs,
-    kept::is_higher,
     replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
+    versions::is_higher,
 };
 use belay_workload::{image::is_pinned_as, order::Order};
 use kube::Resource as _;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use belay_render_rules::{
-    Applier, ApplyMode, ObjectName, Settings,
+    ApplyMode, ObjectName, Settings,
     chart_value::COMMENT_PREFIX,
     history::{History, PreviousObject, UnknownPrevious},
+    message::Wording,
 };
 use serde_json::Value;
 
@@ -112,7 +113,8 @@ impl<'a> Run<'a> {
         };
 
         let settings = Settings {
-            applier: Applier::Helm,
+            applier: context.applier(manifest),
+            is_helm_embedded: context.parent.embeds_helm(),
             mode: cli.mode.into(),
             apply,
             force_replace: helm.is_some_and(|helm| helm.force_replace),
@@ -153,6 +155,10 @@ impl<'a> Run<'a> {
             is_helm_4,
             is_pipe,
         }
+    }
+
+    pub(crate) fn wording(&self) -> Wording<'_> {
+        Wording { settings: &self.settings, prefix: &self.context.cli.annotation_prefix }
     }
 
     /// Whether the output may become a revision of a Helm release. That includes all output that

@@ -238,6 +238,11 @@ impl<'a> Workload<'a> {
         })
     }
 
+    /// The group that it is in after the upgrade.
+    pub(crate) fn group(&self) -> Option<&str> {
+        self.upcoming_annotation(AnnotationKey::Group)
+    }
+
     /// The name of its target, if Belay follows it after the upgrade.
     pub(crate) fn target_name(&self) -> Option<String> {
         let is_followed = self.upcoming_annotation(AnnotationKey::Repo).is_some();

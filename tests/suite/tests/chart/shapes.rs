@@ -1,6 +1,6 @@
 //! Charts that give one image to several places, with the real operator.
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use belay_api::target::Gate;
 use belay_suite::operator::support::{gated, release, target};
 use rstest::rstest;
@@ -22,7 +22,7 @@ impl Story {
     async fn is_refused(&self, flags: &str) -> Result<String> {
         let ended = self.helm(&format!("upgrade web CHART BELAY --reuse-values {flags}")).await?;
         ensure!(ended.stderr.contains("belay has refused"), "{ended:?}");
-        let lines = ended.stderr.lines().filter(|line| line.starts_with("belay: error: "));
+        let lines = ended.stderr.lines().filter(|line| line.starts_with("belay: "));
         Ok(lines.collect::<Vec<_>>().join("\n"))
     }
 
@@ -121,9 +121,7 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     let said = story.is_refused("--set=worker=true").await?;
     ensure!(said.contains("gives its image to Deployment worker"), "{said}");
 
-    // The refusal offers `may-differ` only as a choice.
-    let is_needed = |line: &&str| line.starts_with("belay.dev/") && !line.contains("/may-differ");
-    let lines: Vec<_> = said.split('`').filter(is_needed).collect();
+    let lines: Vec<_> = additions(&said).map(|(_, line)| line).collect();
     let values = tempfile::NamedTempFile::new()?;
     let group = lines.first().context("no line of values")?;
     let all = lines.join("\n  ");
@@ -133,7 +131,7 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
 
     // An approval would start 1.1.0 without its migration.
     ensure!(!refusal.contains("kubectl release approve"), "{refusal}");
-    let option = refusal.split('`').nth(1).context("no option")?;
+    let option = first_command(&refusal).context("no option")?;
     story.upgrade(&format!("{option} --set=tag=1.1.0")).await?;
     story.has("job/db-migrate-hook", "1.1.0").await?;
     story.is_healthy_on("1.1.0", "1.1.0 1 1.1.0").await?;
@@ -142,19 +140,24 @@ async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way)
     Ok(())
 }
 
-/// The values that a user writes after reading `… add these annotations to a, b: LINES; to c: …`.
-fn pasted_values(message: &str) -> Result<Value> {
-    let (_, additions) = message.split_once("add these annotations to ").context("no advice")?;
+/// What the first way out of a refusal ends with.
+fn first_command(refusal: &str) -> Option<&str> {
+    let way = refusal.lines().find_map(|line| line.strip_prefix("belay: hint: "))?;
+    Some(way.split_once(": ")?.1)
+}
 
+/// The names and the line of each `… add to a, b: LINE`.
+fn additions(message: &str) -> impl Iterator<Item = (&str, &str)> {
+    message.lines().filter_map(|line| line.split_once(" add to ")?.1.split_once(": "))
+}
+
+/// The values that a user writes after reading those lines.
+fn pasted_values(message: &str) -> Result<Value> {
     let mut annotations = json!({});
-    for addition in additions.split("; to ") {
-        let (names, lines) = addition.split_once(": ").context("no workloads")?;
-        let lines = lines.split('`').filter(|line| line.starts_with("belay.dev/"));
-        for line in lines {
-            let (key, value) = line.split_once(": ").context("no value")?;
-            for name in names.split(", ") {
-                annotations[name][key] = serde_yaml::from_str(value)?;
-            }
+    for (names, line) in additions(message) {
+        let (key, value) = line.split_once(": ").context("no value")?;
+        for name in names.split(", ") {
+            annotations[name][key] = serde_yaml::from_str(value)?;
         }
     }
     Ok(json!({ "podAnnotations": annotations["web"], "annotationsOf": annotations }))
@@ -184,14 +187,13 @@ async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) ->
     publish("1.0.0").await?;
 
     let advice = story.upgrade(&format!("{STRICT} --set=product=true")).await?;
-    let [ungrouped, argument] = advice.lines().collect::<Vec<_>>()[..] else { bail!("{advice}") };
-    ensure!(ungrouped.starts_with("belay: hint: ") && !advice.contains("kinds"), "{advice}");
-    ensure!(argument.contains("/runner in an argument"), "{advice}");
+    ensure!(advice.lines().all(|line| line.starts_with("belay: hint: ")), "{advice}");
+    ensure!(advice.contains("/runner in an argument") && !advice.contains("kinds"), "{advice}");
     ensure!(story.plugin("doctor").await?.contains("RL304"));
     let values = tempfile::NamedTempFile::new()?;
-    std::fs::write(&values, pasted_values(ungrouped)?.to_string())?;
+    std::fs::write(&values, pasted_values(&advice)?.to_string())?;
     let advice = story.upgrade(&format!("{STRICT} --values={}", values.path().display())).await?;
-    ensure!(!advice.contains("add these annotations"), "{advice}");
+    ensure!(additions(&advice).next().is_none(), "{advice}");
     all_run("1.0.0").await?;
 
     publish("1.0.1").await?;
@@ -202,8 +204,11 @@ async fn one_round_of_pasting_moves_all_images_of_a_product(#[case] way: Way) ->
     gated(&story.bed, "web", "1.1.0", Gate::Approval).await?;
     gated(&story.bed, "files", "1.1.0", Gate::Approval).await?;
     let advice = story.is_refused("--set=tag=1.1.0").await?;
-    ensure!(advice.lines().count() == 2 && !advice.contains(ACCEPT), "{advice}");
-    let command = advice.split('`').find_map(|text| text.strip_prefix("kubectl release "));
+    ensure!(
+        advice.matches("would go on running").count() == 1 && !advice.contains(ACCEPT),
+        "{advice}"
+    );
+    let command = first_command(&advice).and_then(|text| text.strip_prefix("kubectl release "));
     let (command, _place) = command.and_then(|text| text.split_once(" -n ")).context("no step")?;
     story.plugin(&format!("{command} --yes")).await?;
     all_run("1.1.0").await?;

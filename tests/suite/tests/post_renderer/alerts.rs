@@ -159,7 +159,11 @@ async fn the_real_helms_show_a_failure_once(
     let helm = Helm::new(major).await?;
     let tool = helm.web(&["template", "-n", &namespace], &[option]).await?;
     let ended = tool.env("BELAY_QUIET", "false").run().await?;
-    assert!(matches!(alerts(&ended)[..], [line] if line.contains(words)), "{}", ended.stderr);
+    assert!(
+        matches!(alerts(&ended)[..], [line, _report] if line.contains(words)),
+        "{}",
+        ended.stderr
+    );
     assert_eq!(ended.stderr.matches(words).count(), 1, "{}", ended.stderr);
     Ok(())
 }

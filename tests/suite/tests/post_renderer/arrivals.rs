@@ -122,7 +122,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0", STRICT, "scale:7.4.0"), Silent,
     Upgrade("7.3.2", STRICT, "scale:7.4.0"), Silent,
     Fails("7.0.2", STRICT, "scale:7.4.0"), Warns("--strict refuses"),
-    Upgrade("7.0.2", DEFAULT, "scale:7.4.0"), Warns("`kubectl release rollback scale -n "),
+    Upgrade("7.0.2", DEFAULT, "scale:7.4.0"), Warns(": kubectl release rollback scale -n "),
     Upgrade("7.0.2", ACCEPT, "scale:7.4.0"), Warns("--accept-image=scale"),
     Upgrade("7.0.2", ACCEPT_SCALE, "scale:7.0.2"), Upgrade("7.0.2", STRICT, "scale:7.0.2"), Silent,
 ])]
@@ -151,7 +151,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Conflicts("7.4.0 side narrow", DEFAULT, "scale:7.4.0 scale:7.4.0"),
     // The operator goes on applying an image as long as nobody else owns it.
     Client(&[update!("7.6.0", "7.4.0")]), Server(&[update!("7.6.0")]),
-    Upgrade("7.5.0 side narrow", DEFAULT, "scale:7.6.0 scale:7.5.0"), Warns("`belay.dev/container: app,side`"),
+    Upgrade("7.5.0 side narrow", DEFAULT, "scale:7.6.0 scale:7.5.0"), Warns(": belay.dev/container: app,side"),
 ])]
 #[case::a_new_member(IMAGES, &[
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE, Upgrade("7.1.0 pair", DEFAULT, "scale:7.4.0 scale:7.4.0"), Silent,

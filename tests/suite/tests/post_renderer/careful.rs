@@ -126,7 +126,7 @@ async fn only_what_helm_could_not_undo_is_refused(
         let mut dry_run = format!("--dry-run=server {} {change}", FLAGS[flags]);
         if DOWNGRADES.contains(&change) {
             let refused = upgrade(&dry_run).await?.run().await?;
-            ensure!(refused.stderr.contains("`kubectl release values web"), "{refused:?}");
+            ensure!(refused.stderr.contains("or the template to: 1.1.0"), "{refused:?}");
             dry_run += " --set=tag=1.1.0";
         }
 

@@ -242,10 +242,10 @@ async fn without_helm_the_arguments_to_add_are_named_until_nothing_is_missing() 
     let folder = tempfile::tempdir()?;
     let path = kubeconfig(folder.path(), &access, |_| {})?;
     let run = || Belay::new().map(|run| run.env("KUBECONFIG", &path));
-    let not_helm = "not Helm, so its command line tells nothing";
-    run()?.run().await?.refused(&["the cluster is unknown", not_helm, "add `--kube-context NAME`"]);
+    let why = "cannot see where kubectl applies";
+    run()?.run().await?.refused(&["the cluster is unknown", why, ": --kube-context NAME"]);
     let ended = run()?.args(["--kube-context", ""]).run().await?;
-    ended.refused(&["the namespace is unknown", not_helm, "add `--namespace NAME`"]);
+    ended.refused(&["the namespace is unknown", why, ": --namespace NAME"]);
     assert_eq!(server.connections(), 0, "nothing is asked before the place is known");
     let ended = run()?.args(["--kube-context", "", "--namespace", "shop"]).run().await?;
     assert_eq!(ended.passed(), WEB_MANIFEST.replace(CHART_IMAGE, LIVE).as_bytes());

@@ -188,7 +188,7 @@ data:
 #[case::a_rename_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Server(&[Fails("2 renamed current broken", ATOMIC, "kiosk/2/kiosk:1.6.0"), Warns("is refused, and nothing was changed")]),
-    Refuses("2 renamed", DEFAULT, "which the chart drops, runs kiosk:1.6.0"), Live("kiosk/2/kiosk:1.6.0"),
+    Refuses("2 renamed", DEFAULT, "which the chart drops, runs 1.6.0"), Live("kiosk/2/kiosk:1.6.0"),
     Upgrade("2 renamed current", DEFAULT, "stall/2/kiosk:1.6.0"),
     Server(&[Warns("--revision 2")]),
     Client(&[Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.6.0"), Silent]),
@@ -207,8 +207,8 @@ data:
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Kubectl("annotate deployment/kiosk belay.dev/range=>=1,<2"),
     Server(&[
-        Refuses("3", REPLACE, r#"`belay.dev/range: ">=1,<2"`"#), Paste("kubectl annotate"),
-        Upgrade("3", REPLACE, "kiosk/3/kiosk:1.6.0"), Warns("a rollback with --force-replace"),
+        Refuses("3", REPLACE, r#": belay.dev/range: ">=1,<2""#), Paste("kubectl annotate"),
+        Upgrade("3", REPLACE, "kiosk/3/kiosk:1.6.0"), Warns("--force-replace (--force) drops it"),
     ]),
 ])]
 #[case::exhaustive_an_object_that_helm_keeps_is_no_danger(KIOSK, &[

@@ -367,11 +367,9 @@ async fn a_report_that_cannot_be_kept_fails_no_run_and_disturbs_no_output(
         "{}",
         ended.stderr
     );
-    let last = ended.stderr.lines().last().unwrap_or_default();
-    assert!(
-        last.contains("cannot be reached") && last.ends_with("; no report could be kept"),
-        "{last}"
-    );
+    let said = &ended.stderr;
+    let ends_without_report = said.ends_with("\nbelay: no report could be kept\n");
+    assert!(said.contains("cannot be reached") && ends_without_report, "{said}");
     Ok(())
 }
 
@@ -469,6 +467,6 @@ async fn a_run_that_is_ended_reports_in_json_where_that_is_asked_for() -> Result
     let error = kept["error"].as_str().context("no error")?;
     assert!(error.contains("not done within 1s"), "{error}");
     let path = helms::report_below(state.path());
-    assert_eq!(told["error"], format!("{error}; report: {}", path.display()));
+    assert_eq!(told["error"], format!("{error}\nreport: {}", path.display()));
     Ok(())
 }

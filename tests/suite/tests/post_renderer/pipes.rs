@@ -226,7 +226,7 @@ async fn a_changed_file_is_refused_if_it_would_run_the_wrong_version(
     let mut file = FILE.replace(edit.0, edit.1);
 
     if let Some(words) = refusal {
-        let way = "write till:7.5.0 into the manifest";
+        let way = "write into the manifest: till:7.5.0";
         let error = pipe.belay(&file, "").await?.refused(&[words, way, "refused this apply"]);
         assert!(!["Helm", "chart", "upgrade"].iter().any(|word| error.contains(word)), "{error}");
 
@@ -269,7 +269,7 @@ async fn until_the_first_update_the_files_image_applies_unless_it_is_lower() -> 
 
     pipe.belay(FILE, "")
         .await?
-        .refused(&["would go back from till:7.3.0", "`belay --accept-image=till`"]);
+        .refused(&["would go back from 7.3.0", ": belay --accept-image=till"]);
     pipe.kubectl("apply", pipe.belay(FILE, "--accept-image=till").await?.passed()).await?;
     assert_eq!(pipe.get("..containers[0].image").await?, "till:7.2.0");
     Ok(())

@@ -56,7 +56,7 @@ async fn live_objects_of_two_releases_ask_for_the_release_and_then_for_the_right
     let input = format!("{WEB_MANIFEST}{second}");
     let run = || Belay::at(&server.url(), "shop").map(|run| run.input(&*input));
     let ended = run()?.run().await?;
-    ended.refused(&["belong to api and web", "add `--release NAME`"]);
+    ended.refused(&["belong to api and web", ": --release NAME"]);
     let ended = run()?.args(["--release", "web"]).run().await?;
     ended.refused(&["Deployment shop/api", "belongs to the release shop/api, not to web"]);
     Ok(())
@@ -90,7 +90,7 @@ async fn names_of_releases_that_are_no_names_stay_in_one_line() -> Result<()> {
     .await?;
     let input = format!("{WEB_MANIFEST}{}", WEB_MANIFEST.replace("name: web", "name: api"));
     let ended = Belay::at(&server.url(), "shop")?.input(input).run().await?;
-    ended.refused(&["belong to api\u{fffd}kind: Secret", "add `--release NAME`"]);
+    ended.refused(&["belong to api\u{fffd}kind: Secret", ": --release NAME"]);
     assert!(!ended.stderr.contains(['\u{1b}', '\r']), "{:?}", ended.stderr);
     Ok(())
 }
@@ -104,7 +104,7 @@ async fn operated_server() -> Result<FakeServer> {
 async fn strip_is_refused_under_client_side_apply_with_the_reason() -> Result<()> {
     let server = operated_server().await?;
     let ended = Belay::at(&server.url(), "shop")?.args(["--mode", "strip"]).run().await?;
-    ended.refused(&["--mode strip is refused", "client side", "422 Required value"]);
+    ended.refused(&["--mode strip is refused", "client side", "would delete the image"]);
     Ok(())
 }
 
@@ -122,7 +122,7 @@ async fn strip_is_refused_where_both_helms_apply_on_the_client_side(
         command.push("--server-side=false");
     }
     let ended = helm.web(&command, &["--mode=strip"]).await?.run().await?;
-    helm.refused(&ended, &["--mode strip is refused", "client side", "422 Required value"]);
+    helm.refused(&ended, &["--mode strip is refused", "client side", "would delete the image"]);
     Ok(())
 }
 
@@ -135,7 +135,7 @@ async fn a_change_of_repository_is_refused_and_passes_once_when_it_is_accepted()
     let moved = WEB_MANIFEST.replace(CHART_IMAGE, "elsewhere.example/shop:2.0.0");
     let run = || Belay::at(&server.url(), "shop").map(|run| run.input(&*moved));
     let words = [
-        "Deployment shop/web app",
+        "Deployment shop/web: ",
         "from registry.example/web to elsewhere.example/shop",
         "--accept-repository",
     ];
@@ -207,7 +207,7 @@ async fn explain_under_helm_is_refused_and_says_how_to_do_it(
 ) -> Result<()> {
     let helm = Helm::new(major).await?;
     let ended = helm.web(&["template"], &["--explain"]).await?.run().await?;
-    helm.refused(&ended, &["--explain writes no manifests", "helm template … | belay --explain"]);
+    helm.refused(&ended, &["--explain writes no manifests", ": belay --explain"]);
     assert_eq!(ended.stdout, "", "nothing is rendered");
     Ok(())
 }

@@ -241,15 +241,15 @@ impl Ended {
         if self.is_captured {
             assert_eq!(String::from_utf8_lossy(&self.stdout), FAILURE_LINE, "{}", self.stderr);
         }
-        let shown = errors(&self.stderr, "belay: error: ");
+        let shown = failure(&self.stderr, "belay: ");
         let (error, path) = shown
-            .rsplit_once("; report: ")
+            .rsplit_once("\nreport: ")
             .unwrap_or_else(|| panic!("no error with the place of a report: {}", self.stderr));
         for word in words {
             assert!(error.contains(word), "{word:?} is not in: {error}");
         }
         let report = report(Path::new(path));
-        assert_eq!(errors(&report, "error: "), error);
+        assert_eq!(failure(&report, ""), error);
         error.to_owned()
     }
 
@@ -264,11 +264,10 @@ impl Ended {
     }
 }
 
-/// The lines at the end of a text that start with this mark, without the mark.
-fn errors(text: &str, mark: &str) -> String {
-    let mut lines: Vec<_> = text.lines().rev().map_while(|line| line.strip_prefix(mark)).collect();
-    lines.reverse();
-    lines.join("\n")
+/// The lines of a text from its first error on, which all start with this prefix, without it.
+fn failure(text: &str, prefix: &str) -> String {
+    let lines = text.lines().filter_map(|line| line.strip_prefix(prefix));
+    lines.skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join("\n")
 }
 
 /// Reads a report, and asserts that nobody else can.
@@ -331,7 +330,7 @@ impl Helm {
     pub(crate) fn refused(&self, ended: &Finished, words: &[&str]) {
         assert_eq!(ended.status.code(), Some(1), "{}\n{}", ended.stdout, ended.stderr);
         let report = self.report();
-        let error = errors(&report, "error: ");
+        let error = failure(&report, "");
         assert!(!error.is_empty(), "{report}");
         for word in words {
             assert!(error.contains(word), "{word:?} is not in: {error}");
@@ -341,7 +340,7 @@ impl Helm {
                 let is_shown = error.lines().all(|line| ended.stderr.contains(line));
                 assert!(is_shown, "{error:?} is not in: {}", ended.stderr);
                 let place = helms::report_below(self.state.path());
-                let end = format!("; report: {}", place.display());
+                let end = format!("belay: report: {}", place.display());
                 assert!(ended.stderr.contains(&end), "{end:?} is not in: {}", ended.stderr);
             }
             Major::Four => {

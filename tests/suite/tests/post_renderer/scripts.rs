@@ -155,7 +155,7 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
 #[case::an_ignored_tag(
     "--mode=auto",
     "2.0.0",
-    "belay: error: Deployment shop/web: registry.example/web:1.4.2 would go on running in place of"
+    "belay: error: Deployment shop/web: 1.4.2 would go on running in place of"
 )]
 #[case::a_warning("--keep-owner=scaler", "1.0.0", "belay: warning: --keep-owner has no effect")]
 #[case::quiet("--quiet", "2.0.0", "end")]

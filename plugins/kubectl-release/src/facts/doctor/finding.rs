@@ -1,7 +1,7 @@
 //! The result of a check, and its form in JSON and YAML output.
 
 use belay_api::shell::ClusterFlags;
-use belay_render_rules::refusal::Refusal;
+use belay_render_rules::message::Prose;
 use serde_json::{Value, json};
 
 use super::{check::Check, guard::Guard};
@@ -70,7 +70,7 @@ pub struct Finding {
 
 impl Finding {
     /// Predicts that `belay` refuses the next upgrade.
-    pub fn refusal(check: Check, object: String, refusal: Refusal) -> Self {
+    pub fn refusal(check: Check, object: String, refusal: Prose) -> Self {
         let message = format!("belay refuses the next `helm upgrade`: {}", refusal.problem);
         Self::new(check, Level::Error, object, message).with_fix(refusal.fix)
     }

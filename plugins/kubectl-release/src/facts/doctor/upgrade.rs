@@ -17,8 +17,8 @@ use belay_render_rules::{
     format_values,
     history::History,
     hooks, is_secret, jobs,
+    message::{Prose, Wording},
     owners::{KeepField, is_controller},
-    refusal::Refusal,
     replicas::{self, AutoscalerSearch},
     review::Topic,
 };
@@ -222,24 +222,26 @@ impl<'a> Upgrade<'a> {
             .filter_map(|live| review::find_workload(&workloads, &live).map(ToString::to_string))
             .collect();
 
+        let wording = Wording { settings: &self.settings, prefix: self.prefix };
         chart
             .find_hints()
             .into_iter()
             .filter(|hint| hint.topic != Topic::InvalidSetting || !stalled.contains(&hint.workload))
             .filter(|hint| !matches!(hint.topic, Topic::Kind | Topic::SkippedHook))
             .map(|hint| {
+                let prose = wording.to_prose(&hint.problem);
                 if hint.is_refused {
-                    return self.report_refusal(Check::Chart, hint.into());
+                    return self.report_refusal(Check::Chart, prose);
                 }
 
-                let message = format!("{}: {}", hint.workload, hint.problem);
+                let message = format!("{}: {}", prose.object, prose.problem);
                 let level = if hint.is_note { Level::Note } else { Level::Warning };
-                self.finding(Check::Chart, level, message).with_fix(hint.fix)
+                self.finding(Check::Chart, level, message).with_fix(prose.fix)
             })
             .collect()
     }
 
-    fn report_refusal(&self, check: Check, mut refusal: Refusal) -> Finding {
+    fn report_refusal(&self, check: Check, mut refusal: Prose) -> Finding {
         let Record { namespace, name, .. } = self.record;
         refusal.problem = format!("{}: {}", refusal.object, refusal.problem);
         Finding::refusal(check, format!("{namespace}/{name}"), refusal)

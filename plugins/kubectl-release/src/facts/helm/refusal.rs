@@ -6,7 +6,8 @@ use belay_render_rules::{
     chart::{Chart, Workloads},
     chart_tag::TagFacts,
     kept::KeptImage,
-    refusal::Refusal,
+    message::{Prose, Wording},
+    problem::Problem,
 };
 
 use super::{
@@ -45,19 +46,21 @@ impl<'a> NextUpgrade<'a> {
     }
 
     /// The refusal of a hook that Belay's updates would skip.
-    pub fn skipped_hook(&self) -> Option<Refusal> {
+    pub fn skipped_hook(&self) -> Option<Prose> {
         let workload = find_workload(&self.workloads, self.live)?;
-        self.chart().refuse_skipped_hook(workload, |_| true, &self.settings)
+        let refusal = self.chart().refuse_skipped_hook(workload, |_| true, &self.settings)?;
+        Some(self.describe(&refusal))
     }
 
     /// The refusal of a hook that Helm 3 would run with an older image than this container's.
-    pub fn hidden_hook(&self, container: &LiveContainer) -> Option<Refusal> {
+    pub fn hidden_hook(&self, container: &LiveContainer) -> Option<Prose> {
         if !self.settings.helm_hides_hooks || self.record.uses_belay_image() {
             return None;
         }
 
         let kept = self.kept_image(container, &self.live.name, &[])?;
-        self.chart().refuse_hidden_hooks(&[kept], &self.settings)
+        let refusal = self.chart().refuse_hidden_hooks(&[kept], &self.settings)?;
+        Some(self.describe(&refusal))
     }
 
     /// The refusal of a tag that `belay` would not deploy. `releases` are those of the `target`.
@@ -66,9 +69,16 @@ impl<'a> NextUpgrade<'a> {
         container: &LiveContainer,
         target: &str,
         releases: &[Release],
-    ) -> Option<Refusal> {
+    ) -> Option<Prose> {
         let kept = self.kept_image(container, target, releases)?;
-        self.chart().refuse_ignored_images(&[kept], |_| &[], &self.settings).pop()
+        let mut refusal =
+            self.chart().refuse_ignored_images(&[kept], |_| &[], &self.settings).pop()?;
+        refusal.check_saved_versions(releases, Some(self.record));
+        Some(self.describe(&refusal))
+    }
+
+    fn describe(&self, refusal: &Problem) -> Prose {
+        Wording { settings: &self.settings, prefix: self.prefix }.to_prose(refusal)
     }
 
     fn chart(&self) -> Chart<'_> {
@@ -102,6 +112,7 @@ impl<'a> NextUpgrade<'a> {
             live: container.image.clone(),
             target: Some(target.to_owned()),
             chart_tag: facts.classify(),
+            setback: facts.find_setback(prefix),
             chart,
             order,
             ..KeptImage::default()

@@ -5,9 +5,9 @@ use belay_api::{
     annotations::{AnnotationKey, Checked},
 };
 use belay_render_rules::{
-    Applier,
+    Applier, Settings,
     chart::{Chart, ChartWorkload, Runs, Workloads},
-    review::Hint,
+    message::{Prose, Wording},
 };
 
 use super::{chart, record::Record, release::HelmRelease};
@@ -90,14 +90,16 @@ pub fn skipped_hook(
     helm_release: &HelmRelease,
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
-) -> Option<Hint> {
+) -> Option<Prose> {
     let HelmRelease::Release(record) = helm_release else { return None };
     let workloads = chart_workloads(record, &[live], prefix);
-    to_chart(record, &workloads, prefix).skipped_hook_hint(find_workload(&workloads, live)?)
+    let workload = find_workload(&workloads, live)?;
+    let hint = to_chart(record, &workloads, prefix).skipped_hook_hint(workload)?;
+    Some(Wording { settings: &Settings::default(), prefix }.to_prose(&hint.problem))
 }
 
 /// Like [`skipped_hook`], for a caller that has not decoded the target's Helm release.
-pub fn skipped_hook_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Hint> {
+pub fn skipped_hook_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Prose> {
     let live = snapshot.live(prefix)?;
     skipped_hook(&HelmRelease::from_records(&live, &snapshot.helm_records), &live, prefix)
 }

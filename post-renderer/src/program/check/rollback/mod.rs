@@ -14,7 +14,7 @@ use belay_render_rules::{
     history::{History, PreviousObject},
     hooks::is_hook,
     record::Record,
-    review::skew::Advice,
+    refusal::refuse_automatic_rollback,
     rollback::{self, Danger, LeftBehind, RemovedWorkload, ReplacedImage, StaleRevision, Upgrade},
 };
 use belay_workload::image::is_same_version;
@@ -29,7 +29,7 @@ use crate::{
         process::error::RunError,
         read::{Connection, Reader, RelatedObjects, Run},
     },
-    report::Report,
+    report::{Advice, Report},
     scan::{Manifest, Object, ParsedObjects},
     split::split,
 };
@@ -319,16 +319,16 @@ impl RollbackCheck<'_> {
             rollback::how_to_go_back(record, &replaced, settings)
         };
 
-        let (refused, others): (Vec<_>, Vec<_>) = dangers.into_iter().partition(|danger| {
-            danger.is_certain && !danger.is_older && self.rolls_back_on_failure()
-        });
+        let (refused, others): (Vec<_>, Vec<_>) = dangers
+            .into_iter()
+            .partition(|danger| danger.certain_loss.is_some() && self.rolls_back_on_failure());
         for danger in &others {
             report.advise(self.describe_danger(danger, record, &way_back));
         }
         if !refused.is_empty() {
-            let advice = rollback::how_to_prepare(record, &refused, &way_back, settings);
-            let dangers = refused.into_iter().map(|danger| danger.sentence).collect();
-            return Err(RunError::RollbackWouldFail { dangers, advice });
+            let refusals = refuse_automatic_rollback(record, &refused, settings);
+            let messages = refusals.iter().map(|refusal| self.run.wording().to_message(refusal));
+            return Err(RunError::RollbackWouldFail(messages.collect()));
         }
 
         if !kept_by_hand.is_empty() {

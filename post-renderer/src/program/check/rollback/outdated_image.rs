@@ -5,9 +5,7 @@
 //! other field, so a conflict on one of those only gets a hint.
 
 use belay_api::annotations::AnnotationKey;
-use belay_render_rules::{
-    FetchError, history::PreviousObject, jobs, kept::KeptImage, review::skew::Advice, rollback,
-};
+use belay_render_rules::{FetchError, history::PreviousObject, jobs, kept::KeptImage, rollback};
 use belay_workload::WorkloadKind;
 use serde_json::json;
 
@@ -15,7 +13,7 @@ use super::{AvoidedFailure, RollbackCheck};
 use crate::{
     cluster::{FetchedObject, LiveWorkload, ObjectRef, WorkloadKey},
     program::read::Connection,
-    report::Report,
+    report::{Advice, Report},
 };
 
 /// The field manager of a dry run that asks the cluster's own admission policies about an image.

@@ -486,18 +486,30 @@ impl Comparison {
         if self.belay.flags.is_empty() {
             return Ok(());
         }
-        self.belay.write_chart(&self.chart, "")?;
-        let dry_run = self.belay.upgrade("--dry-run=server", self.deployed.server_side).await?;
-        let ended = dry_run.run().await?;
-        let mut errors = alerts(&ended);
-        errors.retain(|line| line.starts_with("belay: error: "));
-        let refusal = errors.join("\n");
-        if !refusal.contains("belay has refused") {
-            return Ok(());
+
+        // A refusal names one of the workloads that have the same problem, so there may be more.
+        loop {
+            self.belay.write_chart(&self.chart, "")?;
+            let dry_run = self.belay.upgrade("--dry-run=server", self.deployed.server_side).await?;
+            let refusal = alerts(&dry_run.run().await?).join("\n");
+            if !refusal.contains("belay has refused") {
+                return Ok(());
+            }
+
+            let before = self.chart.clone();
+            self.name_refused_versions(&refusal, live)?;
+            if self.chart == before {
+                return Ok(());
+            }
         }
+    }
+
+    fn name_refused_versions(&mut self, refusal: &str, live: &Objects) -> Result<()> {
+        let errors = refusal.lines().filter_map(|line| line.strip_prefix("belay: error: "));
+        let subjects: Vec<_> = errors.filter_map(|error| error.split([' ', ':']).nth(1)).collect();
 
         for (name, (kind, chart)) in self.chart.clone() {
-            if !refusal.contains(&format!("/{name}: ")) {
+            if !subjects.iter().any(|subject| subject.ends_with(&format!("/{name}"))) {
                 continue;
             }
             let running = live.get(&name).and_then(|object| object.1).context("nothing runs")?;

@@ -240,9 +240,10 @@ async fn play(
             ensure!(warnings.iter().filter(|line| line.contains(words)).count() == 1, "{last:?}");
         }
         Paste(words) => {
+            // A way out has its command after `belay: hint: CONDITION: `.
             let command = warnings
                 .iter()
-                .flat_map(|line| line.split('`'))
+                .flat_map(|line| line.split('`').chain(line.splitn(4, ": ").nth(3)))
                 .find(|span| span.starts_with(words));
             let words = split(command.with_context(|| format!("{warnings:?}"))?).await?;
             release.cluster.tool(Binary::Kubectl)?.args(&words[1..]).ok().await?;

@@ -1,0 +1,167 @@
+//! What is wrong with a run, and the ways out, as facts. [`message`](crate::message) words them.
+//!
+//! A rule looks at one workload at a time, but a chart gives one tag and one set of annotations to
+//! many. So [`merge`] makes one problem of all those that have the same cause.
+
+pub(crate) mod harm;
+mod way;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_api::annotations::AnnotationKey;
+use belay_workload::WorkloadKind;
+
+pub use self::{
+    harm::{Difference, Harm, Past, Place, WhyOlder, WhyWaiting},
+    way::{AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, Request, Way},
+};
+use crate::{ObjectName, chart::ChartWorkload};
+
+/// Something that would go wrong, or that a person should know.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    /// The object by which a person would name the problem.
+    pub subject: Subject,
+    /// The other objects that have the same problem.
+    pub others: BTreeSet<Subject>,
+    pub harm: Harm,
+    /// With the safest first.
+    pub ways: Vec<Way>,
+    /// Whether `--strict` refuses a run for it. That does not matter for a refusal.
+    pub is_harmful: bool,
+}
+
+/// An object that has a problem.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Subject {
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
+    pub group: Option<String>,
+}
+
+impl Subject {
+    pub fn object_name(&self) -> ObjectName<'_> {
+        ObjectName { kind: &self.kind, namespace: &self.namespace, name: &self.name }
+    }
+}
+
+impl From<&ChartWorkload> for Subject {
+    fn from(workload: &ChartWorkload) -> Self {
+        Self {
+            kind: workload.kind.clone(),
+            namespace: workload.namespace.clone(),
+            name: workload.name.clone(),
+            group: workload.setting(AnnotationKey::Group).map(str::to_owned),
+        }
+    }
+}
+
+impl Problem {
+    pub(crate) fn new(object: ObjectName<'_>, harm: Harm, ways: Vec<Way>) -> Self {
+        let subject = Subject {
+            kind: object.kind.to_owned(),
+            namespace: object.namespace.to_owned(),
+            name: object.name.to_owned(),
+            group: None,
+        };
+        Self { subject, others: BTreeSet::new(), harm, ways, is_harmful: false }
+    }
+
+    pub(crate) fn of_workload(workload: &ChartWorkload, harm: Harm, ways: Vec<Way>) -> Self {
+        Self { subject: workload.into(), others: BTreeSet::new(), harm, ways, is_harmful: false }
+    }
+
+    /// Says which group the subject is in.
+    #[must_use]
+    pub fn in_group(mut self, group: Option<&str>) -> Self {
+        self.subject.group = group.map(str::to_owned);
+        self
+    }
+
+    /// The group that has the problem, if it is about several members and nothing else.
+    pub(crate) fn whole_group(&self) -> Option<&str> {
+        let is_member = |other: &Subject| other.group == self.subject.group;
+        if self.others.is_empty() || !self.others.iter().all(is_member) {
+            return None;
+        }
+        self.subject.group.as_deref()
+    }
+
+    /// The subject with the lowest rank speaks for all. It has a target that a command can name,
+    /// and is the one that a person thinks of first: `shop-web` before the CronJob `shop-nightly`.
+    fn rank(&self) -> impl Ord + use<> {
+        let Subject { kind, name, .. } = &self.subject;
+        let has_target = self.ways.iter().any(|way| matches!(way, Way::AskOperator { .. }));
+        let is_cron_job = kind == WorkloadKind::CronJob.as_str();
+        let is_deployment = kind == WorkloadKind::Deployment.as_str();
+        (!has_target, is_cron_job, !is_deployment, name.len(), name.clone())
+    }
+
+    fn has_ways_like(&self, other: &Self) -> bool {
+        self.ways.len() == other.ways.len()
+            && self.ways.iter().zip(&other.ways).all(|(own, other)| own.is_like(other))
+    }
+
+    fn absorb(&mut self, other: Self, scope: Scope) {
+        for way in other.ways {
+            if let Some(own) = self.ways.iter_mut().find(|own| own.is_like(&way)) {
+                own.absorb(way, scope);
+            }
+        }
+
+        self.is_harmful |= other.is_harmful;
+        self.others.extend(other.others);
+        self.others.insert(other.subject);
+        self.others.remove(&self.subject);
+    }
+}
+
+/// Which workloads share a problem.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// The members of a group. The operator moves them all if it is asked to move one.
+    Group,
+    /// Any workloads of a namespace that have the same ways out.
+    Namespace,
+}
+
+/// Makes one problem of all those with the same cause, in the place of the first.
+pub fn merge(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
+    let by_group = merge_within(problems.into_iter().collect(), Scope::Group);
+    merge_within(by_group, Scope::Namespace)
+}
+
+fn merge_within(problems: Vec<Problem>, scope: Scope) -> Vec<Problem> {
+    let mut positions = BTreeMap::new();
+    let mut by_cause: Vec<Vec<Problem>> = Vec::new();
+    for problem in problems {
+        let Subject { kind, namespace, name, group } = problem.subject.clone();
+        // A workload outside a group is a group of its own.
+        let unit = (scope == Scope::Group).then(|| group.ok_or((kind, name)));
+        let key = (problem.harm.cause(), namespace, unit);
+
+        let position = *positions.entry(key).or_insert(by_cause.len());
+        match by_cause.get_mut(position) {
+            Some(alike) => alike.push(problem),
+            None => by_cause.push(vec![problem]),
+        }
+    }
+
+    by_cause.into_iter().flat_map(|alike| merge_alike(alike, scope)).collect()
+}
+
+fn merge_alike(mut alike: Vec<Problem>, scope: Scope) -> Vec<Problem> {
+    alike.sort_by_cached_key(Problem::rank);
+
+    let mut merged: Vec<Problem> = Vec::new();
+    for problem in alike {
+        let speaker =
+            merged.iter_mut().find(|first| scope == Scope::Group || first.has_ways_like(&problem));
+        match speaker {
+            Some(speaker) => speaker.absorb(problem, scope),
+            None => merged.push(problem),
+        }
+    }
+    merged
+}
