@@ -28,14 +28,15 @@ const USAGE: &str = "helm upgrade RELEASE CHART --post-renderer belay [--post-re
 const HELP: &str = "{usage-heading} {usage}\n\n{about-with-newline}\n{all-args}{after-help}";
 
 /// What `--help` says in place of the description.
-const SUMMARY: &str = "Stops Helm from resetting an image that an operator owns, or replicas that an \
-    autoscaler sets. It usually needs no options. To set up or roll back an application, use \
-    `kubectl release`.";
+const SUMMARY: &str = "\
+Stops Helm from resetting an image that an operator owns, or replicas that an autoscaler sets.
+It usually needs no options. To set up or roll back an application, use `kubectl release`.";
 
 /// The end of `--help`.
-const MORE: &str = "Helm's other --kube-* options work too. Each option has a variable, such as \
-    BELAY_MODE. Exit codes: 0 success; 1 refused or failed; 2 wrong usage. The details, and what \
-    belay writes to the cluster, are in Belay's docs/reference/belay.md.";
+const MORE: &str = "\
+Helm's other --kube-* options work too. Each option has a variable, such as BELAY_MODE.
+Exit codes: 0 success; 1 refused or failed; 2 wrong usage.
+The details, and what belay writes to the cluster, are in Belay's docs/reference/belay.md.";
 
 /// What the reference says after the description.
 const WRITES: &str = "belay adds the annotation belay.dev/checked to each workload that Belay \
@@ -460,7 +461,12 @@ fn with_short_help(argument: Arg) -> Arg {
 
     let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
     let sentence = help.split(". ").next().unwrap_or_default().to_owned();
-    argument.help(sentence).hide_env(true).hide_possible_values(true).hide_short_help(is_rare)
+    let takes_value = argument.get_action().takes_values();
+    argument
+        .help(sentence)
+        .hide_env(true)
+        .hide_possible_values(takes_value)
+        .hide_short_help(is_rare)
 }
 
 /// Treats an empty variable as unset, since CI pipelines often define them. The exception is the
@@ -512,6 +518,7 @@ mod tests {
     fn the_help_fits_on_two_screens(#[values("-h", "--help")] option: &str) {
         let help = Cli::parse_from(["belay", option]).unwrap_err().to_string();
         assert!(help.lines().count() <= 48 && help.contains("--accept-image"), "{help}");
+        assert!(help.lines().all(|line| line.len() <= 100), "{help}");
     }
 
     #[test]

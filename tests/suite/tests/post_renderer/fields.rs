@@ -205,7 +205,7 @@ async fn each_object_is_read_once_and_an_empty_history_is_no_error() -> Result<(
     let ended = belay.run().await?;
     let comment = r#"{"object":"Deployment/web","path":".spec.replicas","unknown":true}"#;
     assert!(str::from_utf8(ended.passed())?.contains(comment));
-    assert!(ended.report().contains("the release web has no record"), "{}", ended.report());
+    assert!(ended.report().contains("earlier one is unknown"), "{}", ended.report());
     let reads = server.heads().into_iter().filter(|head| head.starts_with("GET /apis/apps/"));
     assert_eq!(reads.count(), 1);
     Ok(())
