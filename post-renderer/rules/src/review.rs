@@ -139,9 +139,9 @@ impl<'a> Chart<'a> {
         Review { hints, applications }
     }
 
-    /// Collects the problems for Helm's log: the `overrides`, the parts that run another version than
-    /// `kept`, and the hints that did not yet apply to the `earlier` revision. `earlier` is called
-    /// only if there are hints.
+    /// Collects the problems for Helm's log: the `overrides`, the parts that run another version
+    /// than `kept`, and the hints that did not yet apply to the `earlier` revision. `earlier` is
+    /// called only if there are hints.
     pub fn build_advice(
         self,
         kept: &[KeptImage],

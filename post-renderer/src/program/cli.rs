@@ -145,8 +145,8 @@ pub struct Cli {
     #[command(flatten, next_help_heading = LOCATION)]
     kube: KubeFlags,
 
-    /// Whether Helm uses server-side apply. The value auto detects it from the input, Helm's command
-    /// line or the newest release record
+    /// Whether Helm uses server-side apply. The value auto detects it from the input, Helm's
+    /// command line or the newest release record
     #[arg(
         long,
         value_enum,

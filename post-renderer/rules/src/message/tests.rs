@@ -368,7 +368,9 @@ fn every_refusal_is_as_in_its_snapshot() {
         writeln!(text, "# {}", case.title).unwrap();
         for Message { problem, ways } in case.messages() {
             writeln!(text, "error: {problem}").unwrap();
-            ways.iter().for_each(|way| writeln!(text, "hint: {way}").unwrap());
+            for way in ways {
+                writeln!(text, "hint: {way}").unwrap();
+            }
         }
         text.push('\n');
     }
