@@ -262,7 +262,7 @@ async fn an_accepted_image_takes_no_other_workload_back() -> Result<()> {
 
     let misspelt = story.helm(&format!("{upgrade} {ACCEPT}=saerch")).await?;
     ensure!(misspelt.stderr.contains("name one of: "), "{misspelt:?}");
-    let advice = said.split('`').find(|quoted| quoted.starts_with(ACCEPT)).unwrap_or_default();
+    let advice = said.split_whitespace().find(|word| word.starts_with(ACCEPT)).unwrap_or_default();
     story.says(&format!("{upgrade} {advice}")).await?;
     assert_eq!(story.bed.live("search").await?, story.bed.image("3.0.0"));
     Ok(())
