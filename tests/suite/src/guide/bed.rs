@@ -31,6 +31,7 @@ use tokio::sync::OnceCell;
 use super::{
     chat::Chat,
     desk::{Desk, write_gh},
+    manual::{Section, read_section},
     page::Page,
     session::{Session, top},
 };
@@ -56,9 +57,9 @@ $ if grep -q ^writeNamespaces belay.yaml; then sed -i 's/^writeNamespaces:$/&\n-
 ```
 "#;
 
+/// The text of one of the manual's sessions.
 pub fn read_page(name: &str) -> Result<String> {
-    fs::read_to_string(top(&format!("docs/guide/{name}.md")))
-        .with_context(|| format!("read the page {name}"))
+    Ok(read_section(name)?.text)
 }
 
 /// A cluster, with the mock GitHub and the registry that its pages use.
@@ -136,14 +137,12 @@ impl Bed {
     /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version. The file of
     /// the same name in the tests' folder `after` goes on where the page ends.
     pub async fn play(&self, name: &str) -> Result<()> {
-        let text = read_page(name)?;
+        let Section { path, text } = read_section(name)?;
         let file = top(&format!("tests/suite/tests/guide/after/{name}.md"));
         let after = if file.exists() { fs::read_to_string(file)? } else { String::new() };
         let parts = [AFTER_INSTALLATION, &text, &after];
 
-        let told = |error: anyhow::Error| {
-            anyhow::anyhow!("docs/guide/{name}.md: {error:#}\n{}", self.trouble())
-        };
+        let told = |error: anyhow::Error| anyhow::anyhow!("{path}: {error:#}\n{}", self.trouble());
         if Page::read(&text, Major::Four)?.for_each_helm {
             let three = self.play_parts(name, &parts, Major::Three, "-3");
             let four = self.play_parts(name, &parts, Major::Four, "-4");

@@ -3,6 +3,7 @@
 pub mod bed;
 mod chat;
 mod desk;
+pub mod manual;
 pub mod page;
 mod repeat;
 pub mod session;

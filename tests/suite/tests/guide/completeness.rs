@@ -117,7 +117,7 @@ fn what_is_supported_is_what_tests_run_against() -> Result<()> {
 fn every_annotation_that_a_page_names_exists() -> Result<()> {
     let reference = fs::read_to_string(top("docs/reference/annotations.md"))?;
     let mut pages = vec![top("README.md"), top("docs/support.md"), top("docs/security.md")];
-    for folder in ["docs/guide", "docs/reference/rules", "docs/examples"] {
+    for folder in ["docs/guide", "docs/recipes", "docs/reference/rules", "docs/examples"] {
         for entry in fs::read_dir(top(folder))? {
             pages.extend(Some(entry?.path()).filter(|path| path.is_file()));
         }

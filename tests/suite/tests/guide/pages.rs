@@ -1,4 +1,4 @@
-//! The pages of `docs/guide`, each by itself or after the one that it builds on.
+//! The sessions of the manual and the recipes, each by itself or after the one that it builds on.
 
 use std::{
     collections::BTreeSet,
@@ -7,7 +7,13 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_suite::{guide::SMOKE, helms::Major};
+use belay_suite::{
+    guide::{
+        SMOKE,
+        manual::{FOLDERS, Section, read_pages, read_sections},
+    },
+    helms::Major,
+};
 use belay_testkit::{
     cluster::{Options, PrivateCluster},
     keda::Keda,
@@ -80,28 +86,25 @@ async fn needs_keda_from_the_installation_to_its_end() -> Result<()> {
     Ok(())
 }
 
-fn names() -> Result<BTreeSet<String>> {
-    let mut names = BTreeSet::new();
-    for entry in fs::read_dir(top("docs/guide")).context("read the folder of the guide")? {
-        let name = entry?.file_name().into_string().ok().context("a name that is no text")?;
-        names.insert(name.strip_suffix(".md").context("a file that is no page")?.to_owned());
-    }
-    Ok(names)
-}
-
 #[test]
-fn every_page_with_commands_is_run() -> Result<()> {
+fn every_session_with_commands_is_run() -> Result<()> {
     let run = [RECONFIGURING, INSTALLED, &SMOKE, &["install", "tutorial"]].concat();
-    let index = read_page("README")?;
-    for name in names()? {
-        let text = read_page(&name)?;
+    for (name, Section { text, .. }) in read_sections()? {
         let page = Page::read(&text, Major::Four).with_context(|| name.clone())?;
         let has_commands = page.for_each_helm || !page.steps.is_empty();
         assert_eq!(has_commands, run.contains(&name.as_str()), "{name}");
-        assert!(
-            name == "README" || index.contains(&format!("({name}.md)")),
-            "the index lacks {name}"
-        );
+    }
+    Ok(())
+}
+
+#[test]
+fn every_page_is_in_its_index() -> Result<()> {
+    for folder in FOLDERS {
+        let index = fs::read_to_string(top(folder).join("README.md"))?;
+        for Section { path, .. } in read_pages(folder)? {
+            let link = path.replace(&format!("{folder}/"), "(") + ")";
+            assert!(index.contains(&link), "the index lacks {path}");
+        }
     }
     Ok(())
 }
@@ -124,10 +127,7 @@ fn hidden_lines_only_wait_or_play_the_outside_world() -> Result<()> {
     ];
 
     let mut pages = vec![(CASES_OF_HELM.to_owned(), fs::read_to_string(top(CASES_OF_HELM))?)];
-    for name in names()? {
-        let text = read_page(&name)?;
-        pages.push((name, text));
-    }
+    pages.extend(read_sections()?.into_iter().map(|(name, section)| (name, section.text)));
 
     let mut steps = BTreeSet::new();
     for (name, text) in pages {
@@ -154,8 +154,7 @@ fn the_rules_show_no_session_that_nothing_runs() -> Result<()> {
 #[test]
 fn the_commands_that_are_not_run_are_these() -> Result<()> {
     let mut found = Vec::new();
-    for name in names()? {
-        let text = read_page(&name)?;
+    for (name, Section { text, .. }) in read_sections()? {
         let page = Page::read(&text, Major::Four)?;
         found.extend(page.not_run.iter().map(|command| format!("{name}: {command}")));
     }
