@@ -6,7 +6,7 @@ use belay_suite::operator::{Bed, support::gated};
 use kubectl_release::Exit;
 use serde_json::json;
 
-use crate::{run::Cli, shown::has};
+use crate::{run::Cli, shown::has, terminal::Terminal};
 
 fn cli(bed: &Bed, words: &[&str]) -> Cli {
     Cli::new(bed.world.cluster, &bed.namespace, words)
@@ -82,5 +82,32 @@ async fn one_approval_moves_a_group_and_one_rejection_stops_it() -> Result<()> {
     }
     let back = cli(&bed, &["rollback", "late", "--to", "1.0.0", "--dry-run"]).run().await;
     ensure!(back.exit == Exit::Done && back.stderr.contains("leads its group back"), "{back:?}");
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forecast_that_changes_before_the_confirmation_asks_again() -> Result<()> {
+    let bed = Bed::new("asks-again").await?;
+    bed.release("v1.0.0").await?;
+    let workload = bed.workload("web", "1.0.0").annotation("belay.dev/approval", "all");
+    bed.create(&workload, "helm").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    bed.release("v1.1.0").await?;
+    gated(&bed, "web", "v1.1.0", Gate::Approval).await?;
+
+    let words = ["approve", "web", "v1.1.0", "-n", &bed.namespace];
+    let mut terminal = Terminal::run(&bed.world.cluster.admin_kubeconfig(), &words, 40, 200)?;
+    terminal.shows("Proceed?").await?;
+    cli(&bed, &["hold", "web"]).run().await.ok()?;
+    terminal.answer("y")?;
+
+    terminal.shows("the plan has changed").await?;
+    terminal.shows("after the hold has ended").await?;
+    terminal.answer("n")?;
+    terminal.shows("nothing was changed").await?;
+
+    let history = cli(&bed, &["history"]).run().await.ok()?;
+    ensure!(!history.contains("approved"), "{history}");
     operator.stop().await
 }

@@ -2,7 +2,8 @@
 //! pass every byte through a terminal emulator.
 
 use std::{
-    io::Read as _,
+    fs::File,
+    io::{Read as _, Write as _},
     num::NonZeroU16,
     process::Command,
     sync::{Arc, Mutex, PoisonError},
@@ -38,6 +39,7 @@ fn size_of(count: u16) -> Result<NonZeroU16> {
 /// The program in a terminal of a size.
 pub(crate) struct Terminal {
     child: std::process::Child,
+    keyboard: File,
     screen: Arc<Mutex<vt100::Parser>>,
     reader: Option<thread::JoinHandle<()>>,
 }
@@ -63,6 +65,7 @@ impl Terminal {
         let screen =
             Arc::new(Mutex::new(vt100::Parser::new(size_of(rows)?, size_of(columns)?, 1000)));
         let shared = Arc::clone(&screen);
+        let keyboard = pair.person.try_clone()?;
         let mut person = pair.person;
         let reader = thread::spawn(move || {
             let mut bytes = [0; 4096];
@@ -72,7 +75,11 @@ impl Terminal {
                 screen.process(bytes.get(..count).unwrap_or_default());
             }
         });
-        Ok(Self { child, screen, reader: Some(reader) })
+        Ok(Self { child, keyboard, screen, reader: Some(reader) })
+    }
+
+    pub(crate) fn answer(&mut self, line: &str) -> Result<()> {
+        Ok(writeln!(self.keyboard, "{line}")?)
     }
 
     pub(crate) fn text(&self) -> String {
