@@ -1,7 +1,7 @@
 //! Checks the dependencies between crates, and the top-level files.
 //!
-//! The rules are those of docs/architecture.md: `api ← ownership ← workload ← engine ← registry ←
-//! adapters ← controller`, and `workload ← rules ← editor ← post-renderer`.
+//! The rules are those of docs/development/architecture.md: `api ← ownership ← workload ← engine ←
+//! registry ← adapters ← controller`, and `workload ← rules ← editor ← post-renderer`.
 
 use std::collections::BTreeSet;
 
@@ -121,7 +121,7 @@ pub(super) fn check(metadata: &Metadata, files: &BTreeSet<String>) -> Vec<Findin
         findings.push(Finding::new(
             CHECK,
             format!("{entry} stands at the top of the repository"),
-            "move it below one of the folders that docs/architecture.md names",
+            "move it below one of the folders that docs/development/architecture.md names",
         ));
     }
     findings
@@ -147,7 +147,8 @@ fn check_layer(
         findings.push(Finding::new(
             CHECK,
             format!("{name} in {folder} has no place among the layers"),
-            "give it one in tests/tools/xtask/src/checks/layers.rs and in docs/architecture.md",
+            "give it one in tests/tools/xtask/src/checks/layers.rs and in \
+             docs/development/architecture.md",
         ));
         return;
     };

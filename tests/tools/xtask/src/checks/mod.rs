@@ -1,4 +1,5 @@
-//! Checks that the crates and the plugin's modules keep to the layers of docs/architecture.md.
+//! Checks that the crates and the plugin's modules keep to the layers of
+//! docs/development/architecture.md.
 //!
 //! Each check is a pure function, so that tests can show how it fails. Only [`run`] reads the work
 //! tree and runs cargo.
