@@ -29,9 +29,10 @@ pub fn conditions_page() -> String {
     let mut page = format!(
         "{GENERATED}\n# Conditions, reasons and gates\n\n\
          This page lists the values that Belay writes into the status of its resources. If you \
-         only know a symptom, start with [Troubleshooting](../guide/troubleshooting.md). \
-         [Concepts](../guide/concepts.md) explains the words used here. A newer operator can write \
-         values that are not listed.\n\n\
+         only know a symptom, start with \
+         [Troubleshooting](../guide/on-call.md#troubleshooting). \
+         [The glossary](../guide/glossary.md) explains the words used here. A newer operator can \
+         write values that are not listed.\n\n\
          For the details of your case, run `kubectl release why NAME`, `status NAME` or \
          `history NAME`. For a ReleaseTarget, they print what to do. For the other kinds, the row \
          says so after \"Next\".\n"

@@ -20,7 +20,7 @@ use crate::{
     rollback::RemovedWorkload,
 };
 
-const RENAME_GUIDE: &str = "docs/reference/rules/helm.md#removing-or-renaming-a-workload";
+const RENAME_GUIDE: &str = "docs/recipes/helm.md#removing-or-renaming-a-workload";
 
 impl Wording<'_> {
     pub(super) fn describe_way(self, way: &Way) -> Vec<WayOut> {

@@ -22,7 +22,7 @@ pub(super) fn page() -> Result<String> {
     let summary = command.get_about().map(ToString::to_string).unwrap_or_default();
     writeln!(
         page,
-        "{}. [Concepts](../guide/concepts.md) explains the words used here.\n\n\
+        "{}. [The glossary](../guide/glossary.md) explains the words used here.\n\n\
          Put all options after `kubectl release`. Options that kubectl also has mean the same \
          here. `kubectl release VERB --help` says more about each option. See also \
          [the exit codes](exit-codes.md).\n",

@@ -203,7 +203,7 @@ pub(super) fn page() -> Result<String> {
          bound only in the listed namespaces.\n\
          - The chart grants access to `secrets` and `serviceaccounts` only with \
          `registry.readPullSecrets`. It binds the role `pull-secrets` \
-         only in [the namespaces that you list](../guide/access.md#pull-secrets).\n\
+         only in [the namespaces that you list](../recipes/access.md#pull-secrets).\n\
          - `release-pauses` has its own ServiceAccount, and exists only during `helm uninstall`.\n\
          - With `rbac.clusterWide: false`, the operator is not ready until a cluster admin grants the \
          missing permissions. To print them, run \
