@@ -7,6 +7,9 @@
 //! Nobody can see what a hook does, and a wrong guess leaves an application deleted. So this module
 //! names what is harmless: a ConfigMap, a Secret, a ServiceAccount, and a Job or pod that runs only
 //! followed images under an account without rights. Everything else is a risk.
+//!
+//! Rights that come from outside the Helm release cannot be seen here. A chart whose hook deletes a
+//! workload with such rights needs `--mode=preserve`.
 
 use serde_json::Value;
 

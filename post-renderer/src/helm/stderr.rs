@@ -44,7 +44,8 @@ pub fn open(helm: u32) -> Option<Stderr> {
     if has_position { shared().or_else(reopened) } else { reopened().or_else(shared) }
 }
 
-/// Duplicates the descriptor itself. This needs the permission to trace Helm.
+/// Duplicates the descriptor itself. This needs the permission to trace Helm, which Ubuntu and most
+/// containers deny.
 #[cfg(target_os = "linux")]
 fn share(helm: u32) -> Option<File> {
     use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};

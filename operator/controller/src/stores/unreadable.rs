@@ -2,6 +2,9 @@
 //!
 //! Such an object is not deleted: a Release may carry a block. So the stores keep what they have of
 //! it, and its target is stalled until somebody corrects or deletes it.
+//!
+//! This happens because the API server accepts a few values that Belay cannot parse, such as the
+//! time `11:45:00:123Z`.
 
 use std::collections::HashMap;
 

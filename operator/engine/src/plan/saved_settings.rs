@@ -10,6 +10,11 @@
 //! the settings change, Belay saves them on the workload too. A person who removes a setting leaves
 //! that copy alone, while a write of all annotations removes it or brings back an older one. So
 //! does `kubectl apply` of a file that was exported with its copy, but that is an edit.
+//!
+//! There are two limits. Belay cannot restore a setting that was added and undone while the
+//! operator was down. And an undo that only removes fields from the pod template leaves no trace,
+//! unless it undoes a restart. If it goes back to before Belay's annotations, it looks like their
+//! removal.
 
 use std::collections::BTreeMap;
 

@@ -20,6 +20,7 @@ use crate::{
 };
 
 /// How many eligible tags are kept. If all of them are blocked, the target stays on its version.
+/// So after a rollback to 1.5.0, Belay can miss the hotfix 1.5.1 if this many tags are higher.
 pub(crate) const MAX_ELIGIBLE: usize = 32;
 /// How many prereleases and tags outside the range are kept, so that the status can say why they
 /// are not deployed.

@@ -3,6 +3,9 @@
 //!
 //! Allowing a version removes its rejection, and a resume only removes annotations. Somebody who
 //! later asks why a version started needs to know of both. Only the timeline reads this.
+//!
+//! The end of a freeze gets no entry, and neither does a resume by a person who may not patch
+//! Releases.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use jiff::Timestamp;

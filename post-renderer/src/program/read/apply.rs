@@ -1,4 +1,7 @@
 //! Works out whether Helm will use client-side or server-side apply.
+//!
+//! An upgrade with `--server-side=true` switches the Helm release to server-side apply even if the
+//! API server rejects that upgrade. Only `--server-side=false` switches it back.
 
 use belay_render_rules::ApplyMode;
 

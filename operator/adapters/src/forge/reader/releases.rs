@@ -187,7 +187,8 @@ impl RepoReader<'_> {
     /// again with smaller pages.
     ///
     /// Each download of an asset changes a page's ETag. So while the first page has the same
-    /// releases, the others are read only once an hour.
+    /// releases, the others are read only once an hour. A published draft or a backport that GitHub
+    /// lists on a later page can therefore be seen an hour late.
     pub(super) async fn list_releases(
         &mut self,
         base: &str,

@@ -138,6 +138,9 @@ fn accidental_apply(target: &Target<'_>, owner: &FieldOwner) -> Option<Method> {
 /// Whether the live version is the one that the file had in the last pipe, the one that kubectl
 /// deployed last, or the one that Belay's first update replaced. The last two differ if another tool
 /// has updated the workload before Belay.
+///
+/// A person who edits the file back to one of these versions looks the same, so Belay undoes that
+/// edit too.
 fn is_from_unchanged_file(target: &Target<'_>, manager: &str) -> bool {
     let in_file = [
         target.last_written_by(manager),

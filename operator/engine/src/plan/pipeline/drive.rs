@@ -7,6 +7,9 @@
 //! nothing until the Rollback has a `journal` annotation. From then on the Rollback ends only with
 //! a known outcome, or after a withdrawal, in which the driver undoes the changes that have not
 //! been deployed.
+//!
+//! If a pipeline records another version during a Rollback, the deployment that ends last counts as
+//! the one that runs.
 
 use belay_api::{
     Release, Rollback, annotations::AnnotationKey, limits, reasons::Rejection, rollback::Driver,
