@@ -262,7 +262,7 @@ spec:
                     type: string
                   tag:
                     description: >-
-                      The image's tag. For a fixed tag such as `main`, the start of the digest is
+                      The image's tag. For a mutable tag such as `main`, the start of the digest is
                       appended.
                     maxLength: 512
                     minLength: 1
@@ -410,7 +410,7 @@ spec:
                     type: string
                   tag:
                     description: >-
-                      The image's tag. For a fixed tag such as `main`, the start of the digest is
+                      The image's tag. For a mutable tag such as `main`, the start of the digest is
                       appended.
                     maxLength: 512
                     minLength: 1

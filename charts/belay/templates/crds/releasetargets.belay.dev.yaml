@@ -266,7 +266,7 @@ spec:
                     type: string
                   tag:
                     description: >-
-                      The image's tag. For a fixed tag such as `main`, the start of the digest is
+                      The image's tag. For a mutable tag such as `main`, the start of the digest is
                       appended.
                     maxLength: 512
                     minLength: 1
@@ -414,7 +414,7 @@ spec:
                     type: string
                   tag:
                     description: >-
-                      The image's tag. For a fixed tag such as `main`, the start of the digest is
+                      The image's tag. For a mutable tag such as `main`, the start of the digest is
                       appended.
                     maxLength: 512
                     minLength: 1

@@ -28,8 +28,8 @@ impl Gates<'_> {
             Mismatch::Shape(Difference::Length) if self.is_patch_of_short_tag(candidate) => {
                 let tag = self.running_tag();
                 let message = format!(
-                    "the patches of {tag} arrive only if Belay follows it as a fixed tag, instead \
-                     of newer versions; for that, {}",
+                    "the patches of {tag} arrive only if Belay follows it as a mutable tag, \
+                     instead of newer versions; for that, {}",
                     self.how_to_follow(&tag)
                 );
                 GateRefusal::new(Gate::Pattern, message).with_concern(Concern::Similar)

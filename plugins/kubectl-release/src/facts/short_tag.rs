@@ -32,7 +32,7 @@ pub fn describe_missed_patches(
     }
 
     // If the operator has seen such a patch, its message names the settings. Otherwise the
-    // publisher may number its releases with two numbers, and a fixed tag would end all updates.
+    // publisher may number its releases with two numbers, and a mutable tag would end all updates.
     let patch_prefix = format!("{}{}.", running.prefix, running.numbers);
     let patch = status.candidates.iter().find(|candidate| {
         candidate.known_gate() == Some(Gate::Pattern)
@@ -41,7 +41,8 @@ pub fn describe_missed_patches(
     });
     Some(patch.and_then(|patch| patch.message.clone()).unwrap_or_else(|| {
         format!(
-            "if patches are pushed under {tag}, they arrive only if Belay follows it as a fixed tag"
+            "if patches are pushed under {tag}, they arrive only if Belay follows it as a \
+             mutable tag"
         )
     }))
 }

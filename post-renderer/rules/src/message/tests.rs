@@ -213,7 +213,7 @@ fn charts() -> Vec<Case> {
         ),
         migration("a version without its migration", "FOLLOW", "4.0.0 4.5.0 4.2.0"),
         migration(
-            "the same with a fixed tag",
+            "the same with a mutable tag",
             "@repo=oci://r.example/till:main",
             "a main#2 beta#1",
         ),

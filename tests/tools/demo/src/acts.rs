@@ -41,7 +41,7 @@ pub(super) const ACTS: [Act; 11] = [
     Act { title: "A person rolls back", play: |stage| Box::pin(manual_rollback(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
     Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
-    Act { title: "An image with the fixed tag main", play: |stage| Box::pin(fixed_tag(stage)) },
+    Act { title: "An image with the mutable tag main", play: |stage| Box::pin(fixed_tag(stage)) },
 ];
 
 async fn install(stage: &Stage) -> Result<String> {

@@ -82,8 +82,8 @@ table! {
         /// only the tag.
         Digest = "digest",
             OnWorkload(Derived(
-                "`true` if the running image has a digest, or if you use `approval`, a fixed tag, \
-                 or `min-age` with a registry"
+                "`true` if the running image has a digest, or if you use `approval`, a mutable \
+                 tag, or `min-age` with a registry"
             )),
         /// With `required`, Belay checks that the image exists before it deploys it. Use `skip` if
         /// only the nodes have credentials for the registry. That needs the chart value
@@ -229,7 +229,7 @@ table! {
         /// active. It keeps the last twenty entries.
         Decisions = "decisions", WrittenByBelay,
         /// On a Release that Belay found running: the digests that its pods ran. On a Release of a
-        /// fixed tag: the manifests of its image and the platforms that it lacks. It also lists
+        /// mutable tag: the manifests of its image and the platforms that it lacks. It also lists
         /// later pushes of the same image, and the digest of the migration's image if that is a
         /// different one.
         Digests = "digests", WrittenByBelay,

@@ -87,7 +87,7 @@ table! {
         /// failed or was rolled back.
         Blocked = "Blocked", (Some(Release), Needed, Waits, Other, "is blocked")
             => [NEWER_OR_ALLOW, Allow],
-        /// The release is younger than `min-age`, or a fixed tag has only just gone back to a
+        /// The release is younger than `min-age`, or a mutable tag has only just gone back to a
         /// digest that ran before.
         Age = "Age", (Some(Release), Mentioned, Waits, Other, "is too new"),
         /// The target is on hold.

@@ -243,7 +243,7 @@ pub struct Current {
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The image's tag. For a fixed tag such as `main`, the start of the digest is appended.
+    /// The image's tag. For a mutable tag such as `main`, the start of the digest is appended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,
@@ -268,7 +268,7 @@ pub struct Wanted {
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The image's tag. For a fixed tag such as `main`, the start of the digest is appended.
+    /// The image's tag. For a mutable tag such as `main`, the start of the digest is appended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,

@@ -291,8 +291,8 @@ named_values! {
         /// The members of the group run different versions, and none of them is rolling out. After
         /// a minute they stall with `GroupSplit`.
         MembersApart = "MembersApart",
-        /// The workload names a fixed tag without a digest, so a new pod may pull any image of that
-        /// tag.
+        /// The workload names a mutable tag without a digest, so a new pod may pull any image of
+        /// that tag.
         NotPinned = "NotPinned",
         /// There may be no image to roll back to, because the registry deletes old images or Belay
         /// does not know the previous digest.

@@ -1,7 +1,7 @@
 //! Parses all annotations of one workload.
 //!
 //! The parser goes on after an invalid annotation, so that users see all problems at once. It also
-//! checks the combinations that cannot work, such as a fixed tag with a `range`.
+//! checks the combinations that cannot work, such as a mutable tag with a `range`.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -210,7 +210,7 @@ impl<'a> AnnotationReader<'a> {
         let image_check = self.parse_image_check(features, wants_digest);
         let needs_digest = fixed_tag.is_some() || (is_registry && min_age.as_secs() > 0);
         if needs_digest && image_check == ImageCheck::Skip {
-            let problem = "a fixed tag, and min-age for a registry, need the registry's digests";
+            let problem = "a mutable tag, and min-age for a registry, need the registry's digests";
             self.reject(Key::ImageCheck, problem);
         }
 
@@ -437,7 +437,7 @@ impl<'a> AnnotationReader<'a> {
         })
     }
 
-    /// Rejects the annotations that make no sense if `repo` names a fixed tag.
+    /// Rejects the annotations that make no sense if `repo` names a mutable tag.
     fn check_for_fixed_tag(&mut self) {
         use AnnotationKey as Key;
 
@@ -450,7 +450,7 @@ impl<'a> AnnotationReader<'a> {
         }
 
         if self.value(Key::Digest) == Some("false") {
-            self.reject(Key::Digest, "a fixed tag cannot be rolled back without its digest");
+            self.reject(Key::Digest, "a mutable tag cannot be rolled back without its digest");
         }
     }
 
@@ -513,7 +513,7 @@ impl<'a> AnnotationReader<'a> {
     }
 }
 
-/// Rewrites a digest of the fixed tag in the form that Releases store. Other text stays as it is.
+/// Rewrites a digest of the mutable tag in the form that Releases store. Other text stays as it is.
 fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
     let Some(tag) = fixed_tag else { return text };
 

@@ -16,7 +16,7 @@ Examples:
 pub struct DeployArgs {
     /// Name of the target
     pub name: String,
-    /// A tag of the target's image, the tag of a GitHub release, or a digest for a fixed tag. It
+    /// A tag of the target's image, the tag of a GitHub release, or a digest for a mutable tag. It
     /// must not be lower than the running version
     pub tag: String,
     /// Also put the target on hold, so that it stays at that version until you resume it
