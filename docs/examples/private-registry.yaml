@@ -1,4 +1,4 @@
-# With a private registry. Belay uses the pod's pull secret if the namespace allows it: docs/guide/access.md.
+# With a private registry. Belay uses the pod's pull secret if the namespace allows it: docs/recipes/access.md.
 apiVersion: v1
 kind: Secret
 metadata:

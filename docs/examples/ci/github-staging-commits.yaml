@@ -1,5 +1,5 @@
 # A workflow for GitHub Actions that deploys each commit's chart and image to staging, and then to production.
-# Both environments need belay.dev/mode: manual, and the account in rights.yaml. docs/guide/staging.md explains it.
+# Both environments need belay.dev/mode: manual, and the account in rights.yaml. docs/recipes/staging.md explains it.
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy the commit
 on:

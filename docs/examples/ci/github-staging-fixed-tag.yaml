@@ -1,6 +1,6 @@
 # A workflow for GitHub Actions that pushes each commit as the tag `main`, and moves the tag `prod` to that image once
 # it is healthy in staging. It needs the rights in rights-staging.yaml, and has none in production.
-# docs/guide/staging.md explains it.
+# docs/recipes/staging.md explains it.
 # Write Belay's repository in place of OWNER/belay.
 name: Promote the image
 on:

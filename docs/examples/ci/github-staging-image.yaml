@@ -1,6 +1,6 @@
 # A workflow for GitHub Actions that lets Belay roll out each commit's image in staging, and then in production.
 # The chart is deployed separately. Both environments need belay.dev/mode: manual, and the account in rights.yaml.
-# docs/guide/staging.md explains it.
+# docs/recipes/staging.md explains it.
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy the image
 on:

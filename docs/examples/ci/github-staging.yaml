@@ -1,5 +1,5 @@
 # A workflow for GitHub Actions that releases a Git tag to staging, and promotes it once it is healthy there.
-# It needs the rights in rights-staging.yaml. It has none in production. docs/guide/staging.md explains it.
+# It needs the rights in rights-staging.yaml. It has none in production. docs/recipes/staging.md explains it.
 # Give both environments the same belay.dev/range, and give staging belay.dev/prereleases: "true".
 # Write Belay's repository in place of OWNER/belay.
 name: Release

@@ -1,4 +1,4 @@
-# A job for GitHub Actions that gets `belay` and deploys with it. It needs Helm 3 or 4, and access to your cluster.
+# A job for GitHub Actions that gets the post-renderer and deploys with it. It needs Helm 3 or 4, and access to your cluster.
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy
 on:

@@ -1,4 +1,4 @@
-# A job for GitLab CI that gets `belay` and deploys with it. Its image or runner needs Helm 3 or 4, curl, and access to your cluster.
+# A job for GitLab CI that gets the post-renderer and deploys with it. Its image or runner needs Helm 3 or 4, curl, and access to your cluster.
 deploy:
   rules:
   - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH

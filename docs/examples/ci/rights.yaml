@@ -1,4 +1,4 @@
-# The account of a CI job that runs Helm with `belay`, and `kubectl release deploy`.
+# The account of a CI job that runs Helm with the post-renderer, and `kubectl release deploy`.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -13,7 +13,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit}
 subjects:
 - {kind: ServiceAccount, name: ci}
 ---
-# The role `edit` does not cover KEDA's ScaledObjects. Helm needs them if your chart has one, and `belay` lists them
+# The role `edit` does not cover KEDA's ScaledObjects. Helm needs them if your chart has one, and the post-renderer lists them
 # before it lets a chart change a replica count. Add any other custom resources of your chart here.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
