@@ -157,11 +157,11 @@ impl Fate {
     /// The fate of a container with this image. If several words match, the worst fate wins.
     ///
     /// Version 1.666 and the build `-r666` crash-loop, for tests of registry tags, where a word
-    /// would make a variant.
+    /// would make a variant. So does podinfo 6.8, in which the tutorial plants a bug.
     pub fn of_image(image: &str) -> Self {
         let version = pull(image).map(|(_, version)| version);
         let image = version.as_deref().unwrap_or(image);
-        if image.contains(":1.666.") || image.contains("-r666") {
+        if [":1.666.", "-r666", "/podinfo:6.8."].iter().any(|part| image.contains(part)) {
             return Self::CrashLoop;
         }
         Self::ALL

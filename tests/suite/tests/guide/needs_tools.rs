@@ -44,7 +44,7 @@ const TERRAFORM_BLOCKS: [(&str, &str); 3] = [
 
 /// The text of the page's first block that has these words.
 fn find_block(words: &str) -> Result<String> {
-    let page = fs::read_to_string(top("docs/reference/rules/tools.md"))?;
+    let page = fs::read_to_string(top("docs/recipes/tools.md"))?;
     let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(words));
     let (_language, text) = block
         .and_then(|block| block.split_once('\n'))

@@ -26,10 +26,10 @@ use super::{
     session::top,
 };
 
-/// Pages that reconfigure the operator. They run in this order, between the two parts of `install`.
+/// Sessions that reconfigure the operator. They run in this order, inside `install`.
 const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
 
-/// Pages that share one installation. Each also needs a case in the test below.
+/// Sessions that share one installation. Each also needs a case in the test below.
 const INSTALLED: &[&str] = &[
     "approve",
     "charts",
@@ -44,8 +44,8 @@ const INSTALLED: &[&str] = &[
     "troubleshooting",
 ];
 
-/// The only page of the reference with commands. The post-renderer's own tests run it.
-const CASES_OF_HELM: &str = "docs/reference/rules/helm.md";
+/// Sessions that have a test of their own. The post-renderer's tests run the last one.
+const APART: &[&str] = &["install", "tutorial", "post-renderer"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -88,7 +88,7 @@ async fn needs_keda_from_the_installation_to_its_end() -> Result<()> {
 
 #[test]
 fn every_session_with_commands_is_run() -> Result<()> {
-    let run = [RECONFIGURING, INSTALLED, &SMOKE, &["install", "tutorial"]].concat();
+    let run = [RECONFIGURING, INSTALLED, &SMOKE, APART].concat();
     for (name, Section { text, .. }) in read_sections()? {
         let page = Page::read(&text, Major::Four).with_context(|| name.clone())?;
         let has_commands = page.for_each_helm || !page.steps.is_empty();
@@ -126,11 +126,8 @@ fn hidden_lines_only_wait_or_play_the_outside_world() -> Result<()> {
         "runs() ",
     ];
 
-    let mut pages = vec![(CASES_OF_HELM.to_owned(), fs::read_to_string(top(CASES_OF_HELM))?)];
-    pages.extend(read_sections()?.into_iter().map(|(name, section)| (name, section.text)));
-
     let mut steps = BTreeSet::new();
-    for (name, text) in pages {
+    for (name, Section { text, .. }) in read_sections()? {
         for major in [Major::Three, Major::Four] {
             let mut hidden = Page::read(&text, major)?.unannounced;
             hidden.retain(|command| !HARMLESS.iter().any(|start| command.starts_with(start)));
@@ -146,7 +143,7 @@ fn the_rules_show_no_session_that_nothing_runs() -> Result<()> {
     for entry in fs::read_dir(top("docs/reference/rules"))? {
         let path = entry?.path();
         let page = Page::read(&fs::read_to_string(&path)?, Major::Four)?;
-        assert_eq!(page != Page::default(), path.ends_with(CASES_OF_HELM), "{}", path.display());
+        assert_eq!(page, Page::default(), "{}", path.display());
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The README's picture shows what `kubectl release status` prints today.
+//! The picture on the page about rollbacks shows what `kubectl release status` prints today.
 
 use std::{env, fs};
 

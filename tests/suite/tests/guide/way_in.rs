@@ -54,9 +54,7 @@ async fn needs_keda_the_pages_lead_to_an_application_of_ones_own(
     let uninstall = format!("```console\n$ {}\n```\n", between(&tutorial, "helm uninstall", "`")?);
     let story = fs::read_to_string(top("tests/suite/tests/guide/stories/readme.md"))?
         .replace("SETTINGS", between(&readme, "podAnnotations:", "\n```")?)
-        .replace("CONFLICT", between(&readme, "Error: UPGRADE FAILED", "\n```")?)
-        .replace("CURE", between(&readme, "$ helm upgrade web", "\n")?)
-        .replace("OWNERS", between(&readme, "$ kubectl release owners", "\n```")?);
+        .replace("CURE", between(&readme, "$ helm upgrade web", "\n")?);
 
     // The installation and the token may be repeated.
     let steps = [installation, installation, &tutorial, token, token, &uninstall, &story];
@@ -80,7 +78,7 @@ fn all_pages_install_and_upgrade_belay_in_the_readmes_way() -> Result<()> {
     assert_eq!(of_guide.steps.iter().filter_map(Step::command).collect::<Vec<_>>(), commands);
 
     let helm = commands.last().context("the README has no command")?;
-    for entry in fs::read_dir(top("docs/guide"))? {
+    for entry in fs::read_dir(top("docs/guide"))?.chain(fs::read_dir(top("docs/recipes"))?) {
         let path = entry?.path();
         for line in fs::read_to_string(&path)?.lines() {
             let is_about_belay = line.contains("helm ") && line.contains("$CHART");

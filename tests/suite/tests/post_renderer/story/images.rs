@@ -345,7 +345,7 @@ fn guide_has(anchor: &str) -> Result<bool> {
     let pages = fs::read_dir(helms::suite("../../docs/guide"))?;
     let mut guide =
         pages.map(|page| fs::read_to_string(page?.path())).collect::<Result<String, _>>()?;
-    guide += &fs::read_to_string(helms::suite("../../docs/reference/rules/helm.md"))?;
+    guide += &fs::read_to_string(helms::suite("../../docs/recipes/helm.md"))?;
     guide += &fs::read_to_string(helms::suite("../../docs/reference/rules/post-renderer.md"))?;
 
     let anchor_of = |heading: &str| {
