@@ -94,7 +94,7 @@ async fn thousands_of_tags_are_listed_with_a_password(#[case] thousands: usize) 
     // The highest version is on the last page.
     let tags = signatures.chain(versions).chain(["v2.0.0".to_owned()]);
     world.server.push_tags("acme/web", tags).await.unwrap();
-    let front = world.server.front("acme/web", Some(("bob", "hunter2"))).await.unwrap();
+    let front = world.server.front("acme/web", Some(("bob", "hunter2"))).unwrap();
     let client = Registry::new(settings(&[&format!("http://{}", front.host())])).unwrap();
     let image = Image::parse(&format!("{}/acme/web", front.host())).unwrap();
     let list = async |pod: &[PullCredential]| highest(&client, &image, pod).await;
@@ -113,7 +113,7 @@ mod exhaustive {
         let world = World::new().await;
         let tags = (0..3_000).map(|number| format!("1.0.{number}"));
         world.server.push_tags("acme/web", tags).await.unwrap();
-        let front = world.server.front("acme/web", None).await.unwrap();
+        let front = world.server.front("acme/web", None).unwrap();
         front.throttle();
         let client = Registry::new(settings(&[&format!("http://{}", front.host())])).unwrap();
         let image = Image::parse(&format!("{}/acme/web", front.host())).unwrap();
