@@ -20,7 +20,7 @@ async fn an_image_that_helm_put_back_is_in_the_first_line() -> Result<()> {
     bed.wait("the warning", async || {
         let status = run("status").await.ok()?;
         let first = status.lines().next().unwrap_or_default();
-        has(first, &["Ready", "Helm put 1.0.0 back; v1.3.0 is blocked"])?;
+        has(first, &["Needs attention", "Helm put 1.0.0 back; v1.3.0 is blocked"])?;
         ensure!(!first.contains('✔'), "{status}");
         Ok(())
     })
