@@ -117,8 +117,8 @@ async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
     roll(&bed, "v1.2.0").await?;
     assert_eq!(target(&bed, "web").await?.blocked, []);
 
-    // Here the previous revision has an older image, so the automatic rollback is refused too,
-    // unless the upgrade has the post-renderer.
+    // Here the previous revision has an older image. The guard refuses the automatic rollback too,
+    // or takes it for the end of the last upgrade, and the operator then repairs the image.
     let atomic = if major == Major::Three { "--atomic" } else { "--rollback-on-failure" };
     let forecast = format!(
         "upgrade web CHART {atomic} --dry-run=server --post-renderer belay --post-renderer-args=--strict"
@@ -126,7 +126,7 @@ async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
     helm(&bed, major, &forecast).await?.ok()?;
     ensure!(!helm(&bed, major, &format!("upgrade web CHART {atomic}")).await?.status.success());
     helm(&bed, major, "upgrade web CHART --post-renderer belay").await?.ok()?;
-    assert_eq!(bed.live("web").await?, bed.image("1.2.0"));
+    bed.wait_for_image("web", &bed.image("1.2.0")).await?;
 
     // By now Helm 4 applies on the client side too, so it meets no conflict.
     let moved = "upgrade web CHART --set=image.registry=registry.example/moved \
