@@ -214,7 +214,7 @@ fn deployment(name: &str, annotations: &Value, containers: &Value) -> Value {
 }
 
 #[rstest]
-#[case::helm_3(Some(Major::Three))]
+#[case::exhaustive_helm_3(Some(Major::Three))]
 #[case::helm_4(Some(Major::Four))]
 #[case::pipe(None)]
 #[tokio::test]

@@ -90,7 +90,7 @@ async fn available(operator: &Api<Deployment>, wanted: i32) -> Result<()> {
 }
 
 #[rstest]
-#[case::helm_3(Binary::Helm3)]
+#[case::exhaustive_helm_3(Binary::Helm3)]
 #[case::helm_4(Binary::Helm4)]
 #[tokio::test]
 async fn helm_waits_until_the_program_is_ready_and_the_pod_tells_its_end(

@@ -212,7 +212,7 @@ const ALL_KINDS_AND_LOGS: [&str; 2] =
 #[rstest]
 #[tokio::test]
 async fn a_commits_chart_and_image_arrive_and_leave_together(
-    #[values(Major::Three, Major::Four)] helm: Major,
+    #[values(Major::Three, exhaustive(Major::Four))] helm: Major,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &ALL_KINDS_AND_LOGS).await?;
     pipelines.bed.play_with("chat", CONNECT_THE_CHAT, Major::Four, "").await?;

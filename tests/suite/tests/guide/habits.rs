@@ -3,7 +3,10 @@
 
 use anyhow::{Context as _, Result};
 use belay_suite::{guide::bed::Bed, helms::Major};
-use belay_testkit::cluster::{Options, PrivateCluster};
+use belay_testkit::{
+    cluster::{Options, PrivateCluster},
+    exhaustive,
+};
 use rstest::rstest;
 
 use super::stories::read;
@@ -39,7 +42,7 @@ async fn with_default_settings_no_habit_starts_a_wrong_version() -> Result<()> {
 #[rstest]
 #[tokio::test]
 async fn each_refusal_has_a_way_through(
-    #[values(Major::Three, Major::Four)] major: Major,
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
 ) -> Result<()> {
     play(Bed::installed().await?, "ways", major).await
 }
@@ -48,7 +51,7 @@ async fn each_refusal_has_a_way_through(
 #[case::helm_3("checked", Major::Three)]
 #[case::helm_4("checked", Major::Four)]
 #[case::k3s("k3s", Major::Three)]
-#[case::k3s_with_helm_4("k3s", Major::Four)]
+#[case::exhaustive_k3s_with_helm_4("k3s", Major::Four)]
 #[tokio::test]
 async fn the_first_update_waits_for_belay(#[case] name: &str, #[case] major: Major) -> Result<()> {
     play(Bed::installed().await?, name, major).await
@@ -69,7 +72,7 @@ async fn no_way_into_a_version_skips_its_migration() -> Result<()> {
 #[rstest]
 #[tokio::test]
 async fn no_older_version_starts_and_no_part_stays_behind(
-    #[values(Major::Three, Major::Four)] major: Major,
+    #[values(Major::Three, exhaustive(Major::Four))] major: Major,
 ) -> Result<()> {
     play(Bed::installed().await?, "versions", major).await
 }

@@ -50,7 +50,7 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
 #[case::forgotten_flag("forgotten-flag", Major::Three)]
 #[case::exhaustive_forgotten_flag_with_helm_4("forgotten-flag", Major::Four)]
 #[case::dropped("dropped", Major::Four)]
-#[case::dropped_with_helm_3("dropped", Major::Three)]
+#[case::exhaustive_dropped_with_helm_3("dropped", Major::Three)]
 #[tokio::test]
 async fn a_person_steps_in(#[case] name: &str, #[case] major: Major) -> Result<()> {
     play(Bed::installed().await?, name, major).await
