@@ -294,8 +294,8 @@ async fn exhaustive_the_mutating_guard_lets_both_jobs_pass(
 
 #[rstest]
 #[tokio::test]
-async fn the_job_for_commits_works_behind_a_webhook_that_appends_digests(
-    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
+async fn exhaustive_the_job_for_commits_works_behind_a_webhook_that_appends_digests(
+    #[values(Major::Three, Major::Four)] helm: Major,
 ) -> Result<()> {
     let pipelines = Pipelines::start(helm, &[]).await?;
     let _webhook = pipelines.bed.append_digests("people").await?;
