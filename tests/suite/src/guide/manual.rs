@@ -54,13 +54,13 @@ pub fn read_section(name: &str) -> Result<Section> {
 
 fn divide(page: &Section) -> Vec<(String, String)> {
     let mut parts = Vec::new();
-    let mut name = page.path.clone();
+    let mut name = page.path.as_str();
     let mut text = String::new();
     for (index, line) in page.text.lines().enumerate() {
         let next = line.strip_prefix("<!-- session: ").and_then(|rest| rest.strip_suffix(" -->"));
         if let Some(next) = next {
-            parts.push((name, text));
-            name = next.to_owned();
+            parts.push((name.to_owned(), text));
+            name = next;
             text = "\n".repeat(index + 1);
         } else {
             text.extend([line, "\n"]);
@@ -69,8 +69,8 @@ fn divide(page: &Section) -> Vec<(String, String)> {
 
     if parts.is_empty() {
         let file = page.path.rsplit('/').next().unwrap_or_default();
-        name = file.trim_end_matches(".md").to_owned();
+        name = file.trim_end_matches(".md");
     }
-    parts.push((name, text));
+    parts.push((name.to_owned(), text));
     parts
 }

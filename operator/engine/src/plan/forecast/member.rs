@@ -131,7 +131,7 @@ impl Member {
         match step {
             Step::Apply(intent) => self.apply(intent, settings, now),
             Step::BlockRelease { name, value, .. } => {
-                annotate(name, AnnotationKey::Blocked, value)?
+                annotate(name, AnnotationKey::Blocked, value)?;
             }
             Step::RecordMigration { name, value, .. } => {
                 annotate(name, AnnotationKey::Migration, value)?;

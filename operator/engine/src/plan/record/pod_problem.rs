@@ -61,7 +61,7 @@ pub(super) fn find(
 pub(super) fn put(problem: Option<&str>, status: &mut ReleaseStatus, now: Timestamp) {
     match problem {
         Some(problem) => {
-            put_condition(&mut status.conditions, Note::PodProblem, True, problem, now)
+            put_condition(&mut status.conditions, Note::PodProblem, True, problem, now);
         }
         None => status.conditions.retain(|condition| condition.type_ != Note::PodProblem.as_str()),
     }

@@ -331,7 +331,7 @@ mod tests {
         let groups = split_if_too_large("till", &Vec::from_iter(&members), &others);
 
         let describe = |group: &NewGroup| format!("{}: {}", group.name, group.workloads.len());
-        let sizes = groups.map(|groups| Vec::from_iter(groups.iter().map(describe)).join(", "));
+        let sizes = groups.map(|groups| groups.iter().map(describe).collect::<Vec<_>>().join(", "));
         assert_eq!(sizes.as_deref(), expected);
     }
 

@@ -116,9 +116,10 @@ pub(super) async fn name_policies(error: Error, cluster: &Cluster) -> Error {
 async fn list_policies(cluster: &Cluster) -> Result<Vec<String>, Error> {
     let params = ListParams::default().labels("app.kubernetes.io/part-of=belay");
     let kinds = POLICY_KINDS.iter().flat_map(|kind| [format!("{kind}Binding"), (*kind).to_owned()]);
+    let kinds: Vec<_> = kinds.collect();
 
     let mut objects = Vec::new();
-    for kind in Vec::from_iter(kinds) {
+    for kind in kinds {
         for version in POLICY_VERSIONS {
             let gvk = GroupVersionKind::gvk("admissionregistration.k8s.io", version, &kind);
             let listed = match cluster.list(&ApiResource::from_gvk(&gvk), None, &params).await {

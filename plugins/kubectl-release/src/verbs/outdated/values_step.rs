@@ -162,7 +162,7 @@ fn annotate(
 ) -> String {
     let pairs =
         settings.iter().map(|(key, value)| format!("{}={}", prefix.key(*key), quote(value)));
-    format!("annotate {workloads} {} --overwrite", Vec::from_iter(pairs).join(" "))
+    format!("annotate {workloads} {} --overwrite", pairs.collect::<Vec<_>>().join(" "))
 }
 
 fn format_line(name: &str, value: &str) -> String {

@@ -140,7 +140,7 @@ impl TargetPage {
             if let Some(listed) = ListedPipeline::from_snapshot(snapshot, &inputs.prefix) {
                 page.state = listed.assessment.state.into();
             }
-            page.events = inputs.events(&mut Said::default());
+            page.events = inputs.events(&Said::default());
             return page;
         }
 

@@ -13,9 +13,9 @@ pub fn kinds_memory() -> Result<Vec<f64>> {
         scene.healthy("v1.0.0").await?;
         drop(first);
 
-        let one = memory_after_start(&scene).await?.at_rest;
+        let one_kind = memory_after_start(&scene).await?.at_rest;
         scene.size.options.push("--kinds=Deployment,StatefulSet,CronJob".to_owned());
-        let all = memory_after_start(&scene).await?.at_rest;
-        Ok(vec![(all - one).max(0.0)])
+        let all_kinds = memory_after_start(&scene).await?.at_rest;
+        Ok(vec![(all_kinds - one_kind).max(0.0)])
     })?
 }
