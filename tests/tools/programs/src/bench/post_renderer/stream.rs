@@ -6,13 +6,12 @@
 
 use std::fmt::Write as _;
 
+use serde_json::json;
+
 pub const CHART_TAG: &str = "2.0.0";
 
 /// The tag that the operator has rolled out.
 pub const LIVE_TAG: &str = "2.4.1";
-
-/// The line that `belay` adds to each target.
-const CHECKED: &str = "    belay.dev/checked: no-hook\n";
 
 pub const RELEASE: &str = "shop";
 
@@ -31,7 +30,7 @@ pub struct Size {
 pub struct Stream {
     /// The post-renderer's input.
     pub bytes: String,
-    /// The expected output: every target has the operator's image, and `belay`'s annotation.
+    /// The expected output: every target has the operator's image, and `belay`'s annotations.
     pub preserved: String,
     /// The targets' indices, for [`name`].
     pub targets: Vec<usize>,
@@ -46,7 +45,8 @@ pub fn stream(size: Size, targets: usize) -> Stream {
         if is_target {
             stream.targets.push(index);
             stream.bytes += &document(index, &target(index, CHART_TAG));
-            stream.preserved += &document(index, &annotate(&target(index, LIVE_TAG), CHECKED));
+            let preserved = annotate(&target(index, LIVE_TAG), &added_annotations(index));
+            stream.preserved += &document(index, &preserved);
         } else {
             let due = bytes * (index + 1) / documents;
             let other = document(index, &other(index, due.saturating_sub(stream.bytes.len())));
@@ -96,6 +96,13 @@ pub fn rolled(index: usize) -> String {
          containers:\n      - name: app\n        \
          image: \"{repository}:{LIVE_TAG}\"\n"
     )
+}
+
+/// The lines that `belay` adds to a target when it runs without Helm.
+fn added_annotations(index: usize) -> String {
+    let image = format!("{}:{CHART_TAG}", repository(index));
+    let piped = json!({ "images": { "app": image }, "replicas": 2 }).to_string();
+    format!("    belay.dev/checked: no-hook\n    belay.dev/piped: {piped:?}\n")
 }
 
 /// Puts these lines first in a target's annotations.
@@ -275,11 +282,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_preserved_differs_in_the_images_and_checks_of_the_targets_alone() {
+    fn what_is_preserved_differs_in_the_images_and_annotations_of_the_targets_alone() {
         let stream = stream(Size { documents: 40, bytes: 60_000 }, 3);
-        assert_eq!(stream.preserved.matches(CHECKED).count(), 3);
+        let mut preserved = stream.preserved.clone();
+        for added in stream.targets.iter().map(|index| added_annotations(*index)) {
+            assert_eq!(preserved.matches(&added).count(), 1);
+            preserved = preserved.replace(&added, "");
+        }
 
-        let preserved = stream.preserved.replace(CHECKED, "");
         let pairs = stream.bytes.lines().zip(preserved.lines());
         let changed: Vec<_> = pairs.filter(|(before, after)| before != after).collect();
         assert_eq!(changed.len(), 3);

@@ -97,6 +97,8 @@ impl<'a> Release<'a> {
         let targets = [vec![TARGET], further].concat();
         let documents = if foreign > 0 { OBJECTS - foreign - 1 } else { 4 };
         let others = stream::stream(Size { documents, bytes: documents * 1_000 }, 0).bytes;
+        // Helm 4.2 would drop the newline of a text that ends its document, which `belay` refuses.
+        let others = others.replace("\n---\n", "\n# The end.\n---\n") + "# The end.\n";
         workspace.file("chart/templates/others.yaml", &others)?;
 
         for name in ["belay", "cat"] {
