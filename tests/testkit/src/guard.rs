@@ -12,13 +12,17 @@ pub const MESSAGE: &str = "Belay updates the image of container";
 /// How the warning of `helmGuard=keep` starts.
 pub const KEPT: &str = "Belay has kept the running image";
 
-/// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits until the API server acts
-/// on it, which takes about a second.
+/// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits for that mode.
 pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result<()> {
-    let tool = |binary| anyhow::Ok(cluster.tool(binary)?.args(["--namespace", namespace]));
-    let upgrade = tool(Binary::Helm4)?.args(["upgrade", "belay"]).arg(chart());
-    upgrade.args(["--reuse-values", "--set", &format!("helmGuard={mode}")]).ok().await?;
+    let upgrade = cluster.tool(Binary::Helm4)?.args(["upgrade", "belay"]).arg(chart());
+    let upgrade = upgrade.args(["--namespace", namespace, "--reuse-values"]);
+    upgrade.arg(format!("--set=helmGuard={mode}")).ok().await?;
 
+    wait_for_mode(cluster, namespace, mode).await
+}
+
+/// Waits until the API server acts on this `helmGuard` in `namespace`, which takes about a second.
+pub async fn wait_for_mode(cluster: &Cluster, namespace: &str, mode: &str) -> Result<()> {
     // The guard ignores dry runs, so the probe needs a real Deployment.
     let probe = json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
@@ -32,10 +36,14 @@ pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result
         }},
     });
 
-    let kubectl = |words: &str| anyhow::Ok(tool(Binary::Kubectl)?.args(words.split(' ')));
+    let kubectl = |words: &str| {
+        let tool = cluster.tool(Binary::Kubectl)?.args(["--namespace", namespace]);
+        anyhow::Ok(tool.args(words.split(' ')))
+    };
     // The API server first compiles the policies that other tests have installed meanwhile.
     wait::until(&format!("helmGuard={mode} to take effect"), wait::SOON * 3, || async {
-        kubectl("apply --field-manager=probe --filename=-")?.input(probe.to_string()).ok().await?;
+        let apply = kubectl("apply --field-manager=probe --validate=false --filename=-")?;
+        apply.input(probe.to_string()).ok().await?;
         let change = kubectl("set image deployment/probe app=probe:2 --field-manager=helm")?;
         let change = change.run().await?;
         let message = if mode == "keep" { KEPT } else { MESSAGE };

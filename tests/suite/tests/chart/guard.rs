@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_suite::{
-    guard::{KEPT, MESSAGE, switch_to},
+    guard::{KEPT, MESSAGE, switch_to, wait_for_mode},
     helms::{self, Major, OPERATOR, suite},
     operator::{
         Bed, World,
@@ -22,7 +22,8 @@ use crate::bed::{self, parse};
 /// In place of a mode: `deny`, on a cluster that has mutating policies.
 pub(crate) const DENY_AND_MUTATE: &str = "deny, with mutating policies";
 
-/// A namespace with the chart installed in it. The chart's own operator does not run.
+/// A namespace with the chart installed in it. The chart's own operator does not run, so the
+/// policies that restrict that operator are left out. The test's operator has those of its world.
 pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     static MUTATING: OnceCell<&World> = OnceCell::const_new();
     let world = if mode == "keep" || mode == DENY_AND_MUTATE {
@@ -32,11 +33,19 @@ pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
         World::shared().await?
     };
     let bed = Bed::in_world(world, "guard").await?;
-    let install = world.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
-    let values = "--set=scope=namespace,crds.install=false";
-    install.args(["--namespace", &bed.namespace, values]).ok().await?;
     let mode = if mode == DENY_AND_MUTATE { "deny" } else { mode };
-    switch_to(world.cluster, &bed.namespace, mode).await?;
+    let values = json!({
+        "scope": "namespace",
+        "crds": { "install": false },
+        "admissionPolicy": { "install": false },
+        "kinds": ["Deployment", "StatefulSet", "CronJob"],
+        "helmGuard": mode,
+    });
+
+    let install = world.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
+    let install = install.args(["--namespace", &bed.namespace, "--disable-openapi-validation"]);
+    install.arg("--values=-").input(values.to_string()).ok().await?;
+    wait_for_mode(world.cluster, &bed.namespace, mode).await?;
     Ok(bed)
 }
 

@@ -18,12 +18,12 @@ use crate::{
 /// Startup takes up to 10 s on a busy machine. This deadline only catches hangs.
 pub(super) const START: Duration = Duration::from_mins(2);
 
-/// The controllers that workloads, Helm's hooks, admission policies and CI's accounts need.
+/// The controllers that workloads, Helm's hooks and CI's accounts need.
 const CONTROLLERS: &str = "deployment-controller,replicaset-controller,\
     garbage-collector-controller,namespace-controller,serviceaccount-controller,\
-    horizontal-pod-autoscaler-controller,validatingadmissionpolicy-status-controller,\
-    statefulset-controller,daemonset-controller,job-controller,resourcequota-controller,\
-    node-lifecycle-controller,clusterrole-aggregation-controller,serviceaccount-token-controller";
+    horizontal-pod-autoscaler-controller,statefulset-controller,daemonset-controller,\
+    job-controller,resourcequota-controller,node-lifecycle-controller,\
+    clusterrole-aggregation-controller,serviceaccount-token-controller";
 
 pub(super) struct ControlPlane {
     pub(super) access: Access,
@@ -292,6 +292,9 @@ impl Starter<'_> {
         command.args(&self.gates);
         if options.publishes_root_ca {
             command.arg("--controllers=root-ca-certificate-publisher-controller");
+        }
+        if options.checks_policy_types {
+            command.arg("--controllers=validatingadmissionpolicy-status-controller");
         }
         if options.nodes > 0 {
             // Scripted nodes send no heartbeat.

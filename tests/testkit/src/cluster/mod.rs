@@ -54,6 +54,7 @@ const KUBERNETES_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 
 /// The components to start in addition to etcd and kube-apiserver.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each switches one component on")]
 pub struct Options {
     /// Runs kube-controller-manager. Without it, no pods or ServiceAccounts are created.
     pub controllers: bool,
@@ -63,6 +64,9 @@ pub struct Options {
     pub nodes: u32,
     /// Whether namespaces get the ConfigMap `kube-root-ca.crt`, which every real pod mounts.
     pub publishes_root_ca: bool,
+    /// Whether admission policies get the results of a type check into their status. That takes
+    /// seconds of CPU time for each policy, and changes nothing in how the API server applies it.
+    pub checks_policy_types: bool,
     pub ports: Ports,
     /// Feature gates to disable, to imitate an older version. Gates that this version lacks are
     /// ignored.
@@ -87,6 +91,7 @@ impl Default for Options {
             scheduler: true,
             nodes: 1,
             publishes_root_ca: false,
+            checks_policy_types: false,
             ports: Ports::default(),
             without_features: &[],
             mutating_policies: false,

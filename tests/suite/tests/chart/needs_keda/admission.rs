@@ -4,7 +4,13 @@
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_testkit::{Cluster, operator::chart, wait};
+use belay_testkit::{
+    Cluster,
+    cluster::{Options, PrivateCluster},
+    keda::Keda,
+    operator::chart,
+    wait,
+};
 use k8s_openapi::api::{apps::v1::Deployment, rbac::v1::ClusterRoleBinding};
 use kube::{
     Api, Client,
@@ -14,7 +20,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::bed::{OPERATOR, RELEASE, keda_crds};
+use crate::bed::{NAMESPACE, OPERATOR, RELEASE, keda_crds};
 
 const WEB: &str = "web";
 
@@ -397,7 +403,6 @@ async fn refused(object: &Value, write: &Write) -> Result<()> {
     Ok(())
 }
 
-/// The policies do not affect the administrator, and each passes the API server's type check.
 #[tokio::test]
 async fn the_policies_do_not_affect_other_users() -> Result<()> {
     let guarded = Guarded::shared().await?;
@@ -407,11 +412,24 @@ async fn the_policies_do_not_affect_other_users() -> Result<()> {
         let api = guarded.api(&admin, &object)?;
         api.patch(WEB, &PatchParams::default(), &Patch::Merge(label)).await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_policies_pass_the_type_check() -> Result<()> {
+    let options = Options { checks_policy_types: true, ..Options::without_nodes() };
+    let private = PrivateCluster::start(options).await?;
+    let cluster = private.cluster;
+    Keda::apply_crds(cluster).await?;
+    let install = cluster.tool(Binary::Helm4)?.args(["install", RELEASE]).arg(chart());
+    install.args(["--namespace", NAMESPACE, "--create-namespace"]).ok().await?;
+
     let kind =
         GroupVersionKind::gvk("admissionregistration.k8s.io", "v1", "ValidatingAdmissionPolicy");
-    let policies: Api<DynamicObject> = Api::all_with(admin, &ApiResource::from_gvk(&kind));
+    let policies: Api<DynamicObject> =
+        Api::all_with(cluster.admin()?, &ApiResource::from_gvk(&kind));
     for name in ["images", "pauses"] {
-        let name = format!("{}.{OPERATOR}.{name}", guarded.namespace);
+        let name = format!("{NAMESPACE}.{OPERATOR}.{name}");
         let warnings = wait::until("the policy to be type-checked", wait::SOON, || async {
             let policy = policies.get(&name).await.map_err(|error| error.to_string())?;
             let checked = policy.data.pointer("/status/typeChecking").cloned();
