@@ -163,7 +163,8 @@ impl Project {
 
 #[test]
 fn the_last_version_that_works_runs_however_versions_are_numbered() {
-    let sequences = number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or(SEQUENCES);
+    // There are far fewer of these sequences to draw than of those in which all features meet.
+    let sequences = number_from_env("BELAY_MODEL_SEQUENCES").unwrap_or_default() / 10;
     let mut failures = Vec::new();
     for seed in 1..=sequences.max(SEQUENCES) {
         let mut project = Project::new(seed);
