@@ -2,20 +2,12 @@
 
 mod args;
 mod check;
-mod first_steps;
-mod group_steps;
 mod hints;
-mod hook_step;
 mod named;
 mod notes;
-mod offers;
-mod operator_steps;
-mod pause_step;
 mod report;
-mod step;
 mod steps;
 mod terminal;
-mod values_step;
 
 pub use self::args::OutdatedArgs;
 use self::{args::read_proxy, named::Named, report::Row, steps::Steps};

@@ -6,10 +6,12 @@ use belay_api::{
 };
 use belay_engine::{advice::VALUES_FILE, workload::WorkloadKind};
 
-use super::notes::name_some;
-use crate::facts::{
-    outdated::{Advice, ImageUse},
-    setup::OperatorDeployment,
+use crate::{
+    facts::{
+        outdated::{Advice, ImageUse},
+        setup::OperatorDeployment,
+    },
+    verbs::outdated::notes::name_some,
 };
 
 /// Returns one sentence for each setting that is missing. `namespaces` are the other ones in which

@@ -7,8 +7,7 @@ use belay_api::{
     annotations::{AnnotationKey, PauseMode},
 };
 
-use super::notes::name_some;
-use crate::{Error, facts::outdated::ImageUse};
+use crate::{Error, facts::outdated::ImageUse, verbs::outdated::notes::name_some};
 
 #[derive(Default)]
 pub(super) struct Pauses {

@@ -3,10 +3,11 @@
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use belay_engine::group::Group;
 
-use super::{notes::name_some, step::Step};
+use super::step::Step;
 use crate::{
     connect::Cluster,
     facts::outdated::{GroupChoice, ImageUse, NewGroup, SharedGroup},
+    verbs::outdated::notes::name_some,
 };
 
 /// The sentences for the introduction of the steps.
