@@ -106,7 +106,7 @@ fn check_settings(
                 "the chart has not given it {repo}, so the values are under a key that the chart \
                  does not read, or Helm has not run with them"
             ),
-            "look for podAnnotations in `helm show values CHART`, move the values there, and \
+            "look for podAnnotations in the chart's own values.yaml, move the values there, and \
              upgrade again"
                 .to_owned(),
         ),

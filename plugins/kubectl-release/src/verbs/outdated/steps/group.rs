@@ -118,7 +118,7 @@ pub(super) fn add_member(
     let upgrade = if newcomer.setup.helm_release.as_ref() == Some(release) {
         "The upgrade below applies it"
     } else {
-        "Then upgrade that release as usual, with the program belay"
+        "Then upgrade that release as usual, with the post-renderer"
     };
     let text = format!(
         "Put {workload} into that group. In the values or the chart of the release {release}, add \

@@ -65,7 +65,7 @@ impl Steps<'_> {
             let deploy = self.cluster.kubectl(format!("release deploy {target} TAG"));
             sentences.push(format!(
                 "Commits have no order, so they set the mode manual. Your CI job then names each \
-                 version with `{deploy}`."
+                 version with `{deploy}`, where TAG stands for the tag that the job has pushed."
             ));
         }
         sentences.extend(self.advice.remarks.iter().cloned());

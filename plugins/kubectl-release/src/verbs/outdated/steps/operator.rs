@@ -28,6 +28,9 @@ use crate::{
     read::operator_access::{AUTHORITY_SECRET, OperatorAccess},
 };
 
+/// The cluster does not know where Belay's chart came from, so its commands use a variable.
+const WITH_CHART: &str = "with the path or address of Belay's chart in the variable CHART";
+
 /// What it means for others that the operator starts to read pull secrets.
 const OTHER_NAMESPACES: &str = "From then on, updates of pods with a pull secret wait in every \
     namespace that does not allow the same.";
@@ -118,7 +121,10 @@ impl OperatorSteps<'_> {
         let Changes { values, effects, commands } = changes;
         if values.is_empty() {
             return match access.operator() {
-                None => Some(Step::new("Install Belay:", [self.flags.helm(install_arguments())])),
+                None => {
+                    let install = self.flags.helm(install_arguments());
+                    Some(Step::new(format!("Install Belay, {WITH_CHART}:"), [install]))
+                }
                 Some(_) if commands.is_empty() => None,
                 Some(_) => {
                     Some(Step::new("Give the operator what it lacks:", commands).with_list(effects))
@@ -143,7 +149,8 @@ impl OperatorSteps<'_> {
         let namespaces = namespaces.filter_map(|step| placeholders.show(&step));
 
         let step = Step::new(text, values.lines()).with_list(effects);
-        Some(step.then(format!("Then {verb} Belay:"), namespaces.chain(commands).chain([helm])))
+        let commands = namespaces.chain(commands).chain([helm]);
+        Some(step.then(format!("Then {verb} Belay, {WITH_CHART}:"), commands))
     }
 
     fn add_kinds(&self, operator: Option<OperatorDeployment<'_>>, changes: &mut Changes) {

@@ -1,20 +1,28 @@
 //! The steps that add the post-renderer to whatever deploys the workload.
+//!
+//! The cluster does not know where a chart, its values or a manifest came from. So these steps
+//! print only what a team adds to the command that it runs already.
 
 use super::{Steps, step::Step};
 use crate::facts::{
-    helm::command::upgrade_with_belay, outdated::ImageUse, setup::applied::pipe_through_belay,
+    helm::command::post_renderer_options, outdated::ImageUse, setup::applied::pipe_through_belay,
 };
 
+/// One upgrade by hand would let Belay's updates start, although the pipeline cannot keep them.
+const UPGRADE_REMARKS: [&str; 2] = [
+    "Every later upgrade needs the post-renderer too, so one upgrade by hand is not enough.",
+    "For Helm 4, the job must first run `belay install-plugin`.",
+];
+
 impl Steps<'_> {
-    /// One upgrade by hand would let Belay's updates start, although the pipeline cannot keep them.
     pub(super) fn upgrade(&self, release: &str) -> Step {
-        let text = "Add the program belay to whatever deploys this release, such as your CI job, \
-            and let that upgrade it. Every later upgrade needs belay too, so one by hand is not \
-            enough. k3s, RKE2 and werf cannot run belay, so stop here if one of them deploys it. \
-            For Helm 4, the job must first run `belay install-plugin`. With its usual chart, values \
-            and options, the job's command becomes:";
-        let command = upgrade_with_belay(release, &self.used.namespace, &[], self.prefix);
-        Step::new(text, [self.cluster.flags.helm(command)])
+        let text = format!(
+            "Add the post-renderer to whatever deploys this release, such as your CI job. k3s, \
+             RKE2 and werf cannot run one, so stop here if one of them deploys {release}. \
+             Otherwise add this to the job's `helm upgrade`, and run the job:"
+        );
+        let remarks = UPGRADE_REMARKS.map(str::to_owned);
+        Step::new(text, [post_renderer_options(self.prefix)]).with_list(remarks.into())
     }
 
     pub(super) fn later_applies(&self) -> Option<Step> {
@@ -23,11 +31,8 @@ impl Steps<'_> {
             return None;
         }
 
-        let pipe = pipe_through_belay(namespace, self.prefix, &self.cluster.flags);
-        Some(Step::new(
-            "From now on, pass the workload's file through the program belay. Otherwise `kubectl \
-             apply` brings back the file's image:",
-            [format!("cat FILE | {pipe}")],
-        ))
+        let text = "From now on, a plain `kubectl apply` would bring back the image of the \
+            workload's file. So wherever you apply that file, pipe it into this command instead:";
+        Some(Step::new(text, [pipe_through_belay(namespace, self.prefix, &self.cluster.flags)]))
     }
 }
