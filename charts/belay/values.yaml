@@ -267,7 +267,8 @@ allowImageCheckSkip: false
 pollInterval: 60s
 
 # If Helm puts the previous image back within this time after an update became healthy, Belay treats that as a rollback
-# by a person. Undoing an upgrade that used `belay` does not count, unless Belay has updated the workload since.
+# by a person. Undoing an upgrade that used the post-renderer does not count, unless Belay has updated the workload
+# since.
 revertWindow: 1h
 
 # The largest number of rollouts that Belay has in progress at one time.

@@ -62,7 +62,7 @@ impl Unchecked {
     pub fn cause(self) -> &'static str {
         match self {
             Self::NeverChecked => {
-                "no install or upgrade through `belay` has checked the Helm release"
+                "no install or upgrade with the post-renderer has checked the Helm release"
             }
             Self::Hook => "the chart has a hook that an update would skip",
             Self::HooksNotSeen => {
@@ -82,8 +82,8 @@ impl Unchecked {
                 prefix.key(AnnotationKey::PostRenderer)
             ),
             Self::Hook | Self::HooksNotSeen => format!(
-                "say in the chart's values who migrates: `{}` names a CronJob that Belay runs \
-                 first, and `{}: skip` says that no update needs a hook",
+                "say in the chart's values what runs the migration: `{}` names a CronJob that \
+                 Belay runs first, and `{}: skip` says that no update needs a hook",
                 prefix.key(AnnotationKey::Before),
                 prefix.key(AnnotationKey::Hooks)
             ),

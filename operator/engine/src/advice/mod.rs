@@ -51,11 +51,11 @@ pub const NO_DESTINATION: NextStep = NextStep::Publish(
 pub const IN_PLACE_FOR_NEXT_JOB: &str = "is in place; the next Job runs it";
 
 /// The advice after `kubectl apply` has brought an old image back.
-pub const AFTER_KUBECTL_APPLY: &str = "to avoid the extra rollout, pipe the file through `belay`; \
-    to go back on purpose, use `kubectl release rollback`";
+pub const AFTER_KUBECTL_APPLY: &str = "to avoid the extra rollout, pipe the file through the \
+    post-renderer; to go back on purpose, use `kubectl release rollback`";
 /// The same after Helm has done that although it had the post-renderer.
 pub(crate) const AFTER_HELM_WITH_BELAY: &str =
     "to go back on purpose, use `kubectl release rollback` instead of Helm";
 /// The same if the file did go through `belay`, and an update landed before kubectl had written it.
-pub const AFTER_RACE_IN_PIPE: &str = "`belay` had read that image before it changed; to go back on \
-    purpose, use `kubectl release rollback`";
+pub const AFTER_RACE_IN_PIPE: &str = "the post-renderer had read that image before it changed; to \
+    go back on purpose, use `kubectl release rollback`";

@@ -21,7 +21,7 @@ use crate::{
 };
 
 const ADD_THE_FLAG: &str = "add `--post-renderer belay` to whatever deploys this release";
-const SAY_WHO_MIGRATES: &str = "who migrates";
+const SAY_WHO_MIGRATES: &str = "what runs the migration";
 
 fn from_helm(mut case: Case) -> Case {
     case.workload().annotations.insert(HELM_RELEASE_NAME.to_owned(), "shop".to_owned());

@@ -59,7 +59,7 @@ Diagnose:
   completion   print a script for tab completion
 
 Examples:
-  kubectl release status -A --behind        list the targets that wait or need a person
+  kubectl release status -A --behind        list the targets that wait or need attention
   kubectl release status web -n shop -w     watch one target
   kubectl release rollback web --hold       roll back, and stop updates until `resume web`
   kubectl release hold --all -A             freeze every namespace until `resume --all -A`

@@ -281,7 +281,8 @@ fn report_open_breaker(
     findings: &mut Findings,
 ) -> String {
     let tag = &candidate.tag;
-    let cause = format!("two updates were rolled back within 24 hours, so {tag} needs a person");
+    let cause =
+        format!("two updates were rolled back within 24 hours, so {tag} must be allowed first");
     let command = format!("{} --allow {}", target.plugin_command("resume"), quote(tag));
 
     findings.wait_until(WaitReason::BreakerOpen, until);

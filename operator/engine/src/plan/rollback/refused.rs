@@ -126,7 +126,7 @@ fn left_release<'a>(target: &Target<'a>, rollback: &Rollback) -> Option<&'a Rele
 pub(super) fn report(rollback: &Rollback, to: &Release, findings: &mut Findings) {
     let Some(words) = refusal(rollback) else { return };
     let message =
-        format!("the way back to {} is refused, and Belay keeps trying: {words}", tag(to));
+        format!("the rollback to {} is refused, and Belay keeps trying: {words}", tag(to));
     findings.stall(Stall::RollbackRefused, message);
 }
 

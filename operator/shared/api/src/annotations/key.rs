@@ -133,18 +133,19 @@ table! {
         /// succeeds.
         Before = "before", OnWorkload(Absent),
         /// Belay's updates change only the image, and run none of the chart's hooks. Set this to
-        /// `skip` to say that no update needs them. Otherwise, `belay` refuses a chart whose
-        /// upgrade hook runs a followed image, unless `before`, `approval` or `mode` says who
-        /// migrates.
+        /// `skip` to say that no update needs them. Otherwise, the post-renderer refuses a chart
+        /// whose upgrade hook runs a followed image, unless `before`, `approval` or `mode` says
+        /// what runs the migration.
         Hooks = "hooks", OnWorkload(Absent),
-        /// Set it to `none` if Helm runs without `belay`, and `belay-image` or `helmGuard: keep`
-        /// keeps the running image instead. The first update then does not wait for `belay`, but it
-        /// needs `before`, `hooks`, `approval` or `mode` to say what runs the migration.
+        /// Set it to `none` if Helm runs without the post-renderer, and `belay-image` or
+        /// `helmGuard: keep` keeps the running image instead. The first update then does not wait
+        /// for the post-renderer, but it needs `before`, `hooks`, `approval` or `mode` to say what
+        /// runs the migration.
         PostRenderer = "post-renderer", OnWorkload(Absent),
         /// The other workloads of the chart that have this workload's image, and that may stay on
         /// the chart's version. It is a comma-separated list, such as
-        /// `daemonset/agent,cronjob/tidy`. `belay` refuses a chart that leaves any other such
-        /// workload behind.
+        /// `daemonset/agent,cronjob/tidy`. The post-renderer refuses a chart that leaves any other
+        /// such workload behind.
         MayDiffer = "may-differ", OnWorkload(Absent),
         /// A label selector that chooses further analysis templates. You can also set it on a
         /// Release, which then ignores the workload's.

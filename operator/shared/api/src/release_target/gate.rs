@@ -101,8 +101,9 @@ table! {
             => [ApproveNow],
         /// Another version comes first, because it passes every check or is higher and waits too.
         Outranked = "Outranked", (None, Quiet, Waits, Other, "is not deployed"),
-        /// The first update of a Helm release waits until an install or upgrade through `belay` has
-        /// checked the chart. If the chart may have a hook, a setting must also say who migrates.
+        /// The first update of a Helm release waits until an install or upgrade with the
+        /// post-renderer has checked the chart. If the chart may have a hook, a setting must also
+        /// say what runs the migration.
         NotChecked = "NotChecked",
             (Some(Release), Needed, Waits, Other, "waits for a check of its Helm release")
             => [Doctor],

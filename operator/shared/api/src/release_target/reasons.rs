@@ -137,8 +137,8 @@ table! {
         /// The rollout made no progress until the deadline, and was not rolled back. Belay can
         /// still deploy a newer version.
         Broken = "Broken", Rollout => [RollBack, Status],
-        /// Two updates were rolled back within 24 hours, so the next one needs a person. That ends
-        /// once an update has become healthy.
+        /// Two updates were rolled back within 24 hours, so the next one waits until you allow it.
+        /// That ends once an update has become healthy.
         BreakerOpen = "BreakerOpen", Release => [History, Allow],
         /// The Rollback failed too, or the API server does not accept its write. The message says
         /// if Belay keeps trying.

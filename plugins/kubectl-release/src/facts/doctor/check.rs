@@ -64,7 +64,7 @@ checks! {
     /// No KEDA pause has expired.
     Pause = "RL112",
     /// No newer release is blocked, ambiguous, or stuck at the registry, and the first update need
-    /// not wait for `belay`.
+    /// not wait for the post-renderer.
     Stuck = "RL113",
     /// The operator has the settings and permissions that the target needs, the target's
     /// annotations are on the workload itself, and neither k3s nor RKE2 deploys it.
@@ -82,7 +82,8 @@ checks! {
     /// No hook under Helm 3 runs a different version than its followed workload.
     Hooks = "RL302",
     /// No Helm hook or Job of each upgrade, such as a migration, uses an image that Belay updates.
-    /// Its updates run neither, so `belay` refuses the chart until the workload says who migrates.
+    /// Its updates run neither, so the post-renderer refuses the chart until the workload says what
+    /// runs the migration.
     SkippedHook = "RL303",
     /// Belay's annotations in a chart are valid and are on the right workloads, and workloads that
     /// share a version are in one group.

@@ -146,7 +146,7 @@ fn check_kubectl_apply(target: &TargetInputs<'_>, workload: &DynamicObject) -> O
     }
 
     let message = "`kubectl apply` deploys it, and brings back the file's image unless the file \
-                   passes through `belay`";
+                   passes through the post-renderer";
     let snapshot = target.snapshot;
     let pipe = pipe_through_belay(&snapshot.namespace, target.prefix, &snapshot.cluster_flags);
     let fix = format!("pipe your manifests into: {pipe}");

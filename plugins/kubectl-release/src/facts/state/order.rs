@@ -5,11 +5,11 @@ use belay_api::target::TargetStatus;
 use super::{Assessment, State};
 use crate::facts::snapshot::NamespacedName;
 
-/// How much a target needs a person, most first. The dashboard has a section for each.
+/// How much a target needs attention, most first. The dashboard has a section for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     TooFewPods,
-    NeedsPerson,
+    NeedsAttention,
     InProgress,
     Waiting,
     UpToDate,
@@ -17,7 +17,7 @@ pub enum Urgency {
 
 impl Urgency {
     pub const ALL: [Self; 5] =
-        [Self::TooFewPods, Self::NeedsPerson, Self::InProgress, Self::Waiting, Self::UpToDate];
+        [Self::TooFewPods, Self::NeedsAttention, Self::InProgress, Self::Waiting, Self::UpToDate];
 
     fn of(assessment: &Assessment) -> Self {
         if assessment.has_too_few_pods() {
@@ -27,14 +27,14 @@ impl Urgency {
             State::Ready => Self::UpToDate,
             State::Held | State::Observed | State::Waiting => Self::Waiting,
             State::PodsMissing | State::Progressing => Self::InProgress,
-            _ => Self::NeedsPerson,
+            _ => Self::NeedsAttention,
         }
     }
 
     pub const fn title(self) -> &'static str {
         match self {
             Self::TooFewPods => "Too few pods",
-            Self::NeedsPerson => "Needs a person",
+            Self::NeedsAttention => "Needs attention",
             Self::InProgress => "In progress",
             Self::Waiting => "Held or waiting",
             Self::UpToDate => "Up to date",

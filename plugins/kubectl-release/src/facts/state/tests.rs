@@ -120,7 +120,7 @@ fn a_pod_that_fails_for_a_known_cause_needs_a_person_whatever_else_waits(
 
     let target = NamespacedName::try_from(snapshot.qualified_name()).unwrap();
     let urgency = Position::new(target, &assessment, snapshot.status()).urgency;
-    assert_eq!((assessment.state, urgency), (State::Failing, Urgency::NeedsPerson));
+    assert_eq!((assessment.state, urgency), (State::Failing, Urgency::NeedsAttention));
     assert!(assessment.line.starts_with("pod cart-1"), "{}", assessment.line);
 }
 

@@ -276,8 +276,8 @@ pub(super) mod tests {
         });
         let expected = [
             (Urgency::TooFewPods, "e", None),
-            (Urgency::NeedsPerson, "d", None),
-            (Urgency::NeedsPerson, "c", Some("v2")),
+            (Urgency::NeedsAttention, "d", None),
+            (Urgency::NeedsAttention, "c", Some("v2")),
             (Urgency::Waiting, "b", Some("v2")),
             (Urgency::UpToDate, "a", None),
         ];

@@ -17,7 +17,7 @@ use crate::{
 #[command(after_help = "\
 Examples:
   kubectl release status                 list the targets of the namespace
-  kubectl release status -A --behind     list those that wait or need a person, in all namespaces
+  kubectl release status -A --behind     list those that wait or need attention, in all namespaces
   kubectl release status web             show one target in detail
   kubectl release status web -w          watch it until its update has ended
   kubectl release status web --until ready --for 1.9.2 --timeout 10m
@@ -45,7 +45,7 @@ pub struct StatusArgs {
     /// Statuses to list: status=Stalled, status!=Ready, status=Stalled,Failed
     #[arg(long, value_name = "status=WORD[,WORD]", conflicts_with = "name")]
     pub status_selector: Option<StatusSelector>,
-    /// Only the targets that are behind a newer version, or need a person
+    /// Only the targets that are behind a newer version, or need attention
     #[arg(long, conflicts_with = "name")]
     pub behind: bool,
     /// Do not print headers

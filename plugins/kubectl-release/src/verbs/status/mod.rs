@@ -193,7 +193,7 @@ fn warn_of_unread_leases(
 /// Returns the message for an empty list.
 fn empty_list_message(args: &StatusArgs, namespace: Option<&str>) -> String {
     match namespace {
-        _ if args.behind => "No target is behind or needs a person.".to_owned(),
+        _ if args.behind => "No target is behind or needs attention.".to_owned(),
         Some(namespace) => format!("No targets found in {namespace} namespace."),
         None => "No targets found.".to_owned(),
     }

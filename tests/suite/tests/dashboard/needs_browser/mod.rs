@@ -28,7 +28,7 @@ async fn a_person_finds_a_waiting_version_approves_it_and_rolls_it_back() -> Res
     browser.press("/web 1.1.0").await?;
     browser.sees("#no-match", &["No target matches"]).await?;
     bed.release("v1.1.0").await?;
-    browser.sees(".targets", &["Needs a person", "v1.1.0 waits for an approval"]).await?;
+    browser.sees(".targets", &["Needs attention", "v1.1.0 waits for an approval"]).await?;
     browser.press(&format!("{TAB}{ENTER}")).await?;
 
     browser.sees("#diagnosis", &["v1.1.0 waits for an approval"]).await?;

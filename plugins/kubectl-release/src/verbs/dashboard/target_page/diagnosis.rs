@@ -255,7 +255,7 @@ fn heading_of_state(state: State) -> &'static str {
         State::PodsMissing => "Pods are missing",
         State::Unknown => "The state is unknown",
         State::Observed => "Belay only observes this workload",
-        State::Ready => "Nothing needs a person",
+        State::Ready => "Nothing needs attention",
         _ => state.label(),
     }
 }
