@@ -51,8 +51,8 @@ async fn stdout(command: &mut Command) -> Result<Vec<u8>> {
 }
 
 #[rstest]
-#[case::version_0_7("1f345084c9bc9418bf113316ca641c8701c6c2d7")]
 #[case::version_0_8("3d56d210b548c5929bae3ea29a94c6c989126a40")]
+#[case::version_0_9("e495d5c507cd6bbc8271b23e7e3e5b6ff3563fe4")]
 #[tokio::test]
 async fn this_version_finishes_the_rollout_that_an_earlier_one_began(
     #[case] commit: &str,
