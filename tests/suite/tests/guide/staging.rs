@@ -19,7 +19,7 @@ use super::{
 /// The stories start production's job only after staging's has succeeded, and choose its login.
 #[rstest]
 #[case("github-staging", 0)]
-#[case("github-staging-fixed-tag", 0)]
+#[case("github-staging-mutable-tag", 0)]
 #[case("github-staging-image", 1)]
 #[case("github-staging-commits", 1)]
 fn a_workflow_promotes_only_after_staging_and_keeps_the_logins_apart(
@@ -42,7 +42,7 @@ fn a_workflow_promotes_only_after_staging_and_keeps_the_logins_apart(
 
 #[rstest]
 #[case::release("release", "github-staging", &[])]
-#[case::fixed_tag("fixed-tag", "github-staging-fixed-tag", &[])]
+#[case::fixed_tag("fixed-tag", "github-staging-mutable-tag", &[])]
 #[case::image("image", "github-staging-image", &["staging/commits"])]
 #[case::chart("chart", "github-staging-commits", &["staging/commits"])]
 #[tokio::test]
