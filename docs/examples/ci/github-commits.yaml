@@ -40,10 +40,10 @@ jobs:
         context: .
         push: true
         tags: ${{ steps.image.outputs.tags }}
-    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+    - uses: OWNER/belay/plugins/actions/setup@v0.10.0
       with:
         kubeconfig: ${{ secrets.KUBECONFIG }}
-    - uses: OWNER/belay/plugins/actions/deploy@v0.9.0
+    - uses: OWNER/belay/plugins/actions/deploy@v0.10.0
       with:
         # The name of the Deployment. In a group, any member will do.
         target: web

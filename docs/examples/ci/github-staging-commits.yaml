@@ -44,10 +44,10 @@ jobs:
         context: .
         push: true
         tags: ${{ steps.image.outputs.tags }}
-    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+    - uses: OWNER/belay/plugins/actions/setup@v0.10.0
       with:
         kubeconfig: ${{ secrets.STAGING_KUBECONFIG }}
-    - uses: OWNER/belay/plugins/actions/deploy@v0.9.0
+    - uses: OWNER/belay/plugins/actions/deploy@v0.10.0
       with:
         # The name of the Deployment. In a group, any member will do.
         target: web
@@ -67,10 +67,10 @@ jobs:
     concurrency: production
     steps:
     - uses: actions/checkout@v5
-    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+    - uses: OWNER/belay/plugins/actions/setup@v0.10.0
       with:
         kubeconfig: ${{ secrets.PRODUCTION_KUBECONFIG }}
-    - uses: OWNER/belay/plugins/actions/deploy@v0.9.0
+    - uses: OWNER/belay/plugins/actions/deploy@v0.10.0
       with:
         target: web
         namespace: shop

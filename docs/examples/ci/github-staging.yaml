@@ -59,7 +59,7 @@ jobs:
     - name: Log out of the registry
       # The login has stored the token, which can promote. Your tests should not find it.
       run: docker logout ghcr.io
-    - uses: OWNER/belay/plugins/actions/setup@v0.9.0
+    - uses: OWNER/belay/plugins/actions/setup@v0.10.0
       with:
         kubeconfig: ${{ secrets.STAGING_KUBECONFIG }}
     - name: Publish a pre-release, unless an earlier attempt has

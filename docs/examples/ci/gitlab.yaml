@@ -3,7 +3,7 @@ deploy:
   rules:
   - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   variables:
-    BELAY_VERSION: 0.9.0
+    BELAY_VERSION: 0.10.0
     # The folder that serves the release's files. Write Belay's repository in place of OWNER/belay.
     BELAY_DOWNLOADS: https://github.com/OWNER/belay/releases/download/v$BELAY_VERSION
     # The archive's line in SHA256SUMS. Kept here, it also reveals a download that was replaced.
