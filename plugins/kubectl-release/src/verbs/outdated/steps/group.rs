@@ -3,10 +3,11 @@
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 use belay_engine::group::Group;
 
-use super::{notes::name_some, step::Step};
+use super::step::Step;
 use crate::{
     connect::Cluster,
     facts::outdated::{GroupChoice, ImageUse, NewGroup, SharedGroup},
+    verbs::outdated::notes::name_some,
 };
 
 /// The sentences for the introduction of the steps.
@@ -117,7 +118,7 @@ pub(super) fn add_member(
     let upgrade = if newcomer.setup.helm_release.as_ref() == Some(release) {
         "The upgrade below applies it"
     } else {
-        "Then upgrade that release as usual, with the program belay"
+        "Then upgrade that release as usual, with the post-renderer"
     };
     let text = format!(
         "Put {workload} into that group. In the values or the chart of the release {release}, add \
