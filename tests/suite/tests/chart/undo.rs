@@ -177,11 +177,11 @@ async fn a_lent_image_is_explained_updated_and_left_like_any_other() -> Result<(
     story.says("upgrade web CHART BELAY").await?;
 
     let status = story.plugin("status web").await?;
-    ensure!(status.contains("owner: belay-operator (lent to Helm"), "{status}");
+    ensure!(status.contains("owner: belay-operator (Helm owns it for now"), "{status}");
     let owners = story.plugin("owners deploy/web --path image --expect belay-operator").await?;
-    ensure!(owners.contains("lent to Helm") && !owners.contains("nested"), "{owners}");
+    ensure!(owners.contains("Helm owns it for now") && !owners.contains("nested"), "{owners}");
     let doctor = story.plugin("doctor web").await?;
-    ensure!(doctor.contains("is lent to Helm") && !doctor.contains("overwritten"), "{doctor}");
+    ensure!(doctor.contains("for now, so that Helm can undo") && !doctor.contains("overwritten"), "{doctor}");
 
     story.update("1.0.2").await?;
     for _ in 0..2 {
@@ -192,7 +192,7 @@ async fn a_lent_image_is_explained_updated_and_left_like_any_other() -> Result<(
     story.runs("1.0.0").await?;
 
     story.says(lend).await?;
-    ensure!(story.plugin("status web").await?.contains("lent to Helm"));
+    ensure!(story.plugin("status web").await?.contains("Helm owns it for now"));
     story.plugin("leave web --yes").await?;
     story.says("upgrade web CHART --set=range=,tag=1.0.2").await?;
     assert_eq!(story.bed.live("web").await?, story.bed.image("1.0.2"));

@@ -62,7 +62,7 @@ pub(super) fn check_owners(
     let owners = container.managers().join(", ");
     let message = if container.is_lent {
         format!(
-            "{field} is lent to Helm, so that it can undo its last upgrade; the next update or \
+            "Helm owns {field} for now, so that Helm can undo its last upgrade; the next update or \
              upgrade returns it to {operator}"
         )
     } else if !others.is_empty() {

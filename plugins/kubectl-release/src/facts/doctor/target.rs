@@ -359,7 +359,7 @@ fn check_helm_upgrade(
         );
     }
     if container.is_lent {
-        message += "; it is lent to Helm, so that it can undo its last upgrade";
+        message += "; Helm owns it for now, so that Helm can undo its last upgrade";
     }
 
     let mut finding = target.finding(Check::Helm, level, message);

@@ -6,9 +6,9 @@ use belay_render_rules::loan::{Loan, is_borrower};
 
 use super::object::OwnedObject;
 
-pub(super) const LENT: &str = "lent to Helm";
+pub(super) const LENT: &str = "Helm owns it for now";
 pub(super) const EXPLANATION: &str =
-    "The image is lent to Helm, so that Helm can undo its last upgrade.";
+    "Helm owns the image for now, so that Helm can undo its last upgrade.";
 
 impl OwnedObject {
     pub(super) fn loan_at(&self, path: &FieldPath) -> Option<Loan<'_>> {

@@ -191,7 +191,7 @@ pub(crate) fn guess_tool(entry: &Entry<'_>) -> &'static str {
     match (entry.manager(), entry.subresource()) {
         ("helm", _) if applies => "Helm 4 (server-side)",
         // Helm's own writes have a time.
-        ("helm", _) if entry.time().is_none() => "an image that belay has lent to Helm",
+        ("helm", _) if entry.time().is_none() => "an image that Helm owns for now",
         ("helm", _) => "Helm (client-side)",
         (IMAGE_FIELD_MANAGER | SELECTOR_FIELD_MANAGER, _) => "Belay's operator",
         ("belay", _) => "Belay's post-renderer",

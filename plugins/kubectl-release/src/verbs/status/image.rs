@@ -195,7 +195,7 @@ fn describe_owners(live: &LiveWorkload, container: &LiveContainer) -> Line {
         line = line.with(Paint::manager(manager), manager);
     }
     if container.is_lent {
-        return line.plain(" (lent to Helm, so that it can undo its last upgrade)");
+        return line.plain(" (Helm owns it for now, so that Helm can undo its last upgrade)");
     }
     line
 }
