@@ -132,7 +132,7 @@ fn owners_table(object: &OwnedObject, answer: &Answer<'_>, session: &Session<'_>
 
     for owner in &answer.owners {
         let (entry, note) = match object.lender_to(owner.entry, &answer.path) {
-            Some(lender) => (lender, format!("{LENT}, so that it can undo its last upgrade")),
+            Some(lender) => (lender, format!("{LENT}, so that Helm can undo its last upgrade")),
             None => (owner.entry, describe_owner(object, answer, owner)),
         };
         table.push_row([
