@@ -143,7 +143,7 @@ pub fn decide(
     }
 
     let running = match &verdict.decision {
-        ImageDecision::Pass { .. } if following != Following::No => question.live_image()?,
+        ImageDecision::Pass if following != Following::No => question.live_image()?,
         decision => decision.image()?,
     };
 
@@ -177,7 +177,7 @@ pub fn decide(
     let reason = format!("--accept-image lets it replace {running}");
     *verdict = ImageVerdict {
         is_accepted: true,
-        ..ImageVerdict::new(question, ImageDecision::PASS, &reason)
+        ..ImageVerdict::new(question, ImageDecision::Pass, &reason)
     };
     None
 }

@@ -52,9 +52,4 @@ impl Applier {
             Self::Kubectl => format!("belay {}", quote(option)),
         }
     }
-
-    /// Tells the user how to have the images of the input applied.
-    pub(crate) fn accept_advice(self) -> String {
-        format!("{} once with `{}`", self.command(), self.option("--accept-image"))
-    }
 }

@@ -7,7 +7,10 @@
 
 use belay_api::annotations::AnnotationKey;
 
-use super::Applier;
+use super::{
+    ObjectName,
+    problem::{FieldHarm, FieldWay, Harm, Problem, Way},
+};
 
 /// A setting of a live workload.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +29,7 @@ pub struct Setting<'a> {
 }
 
 /// What the upgrade does to a person's change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
     /// The chart's value replaces the person's.
     Replaces,
@@ -63,37 +66,22 @@ impl Setting<'_> {
         }
     }
 
-    /// Formats the message for Helm's log, without the workload. `name` is the annotation with its
-    /// prefix.
-    pub fn describe(&self, name: &str, applier: Applier) -> Option<String> {
-        let chart = self.chart.unwrap_or_default();
-        let live = self.live.unwrap_or_default();
-        let source = applier.source();
-        let place = applier.place_of_settings();
+    /// Tells the person what the upgrade does to their change, if it does anything.
+    pub fn problem(&self, workload: ObjectName<'_>) -> Option<Problem> {
+        let key = self.key;
+        let effect = self.effect()?;
+        let chart = self.chart.unwrap_or_default().to_owned();
+        let live = self.live.unwrap_or_default().to_owned();
 
-        Some(match self.effect()? {
-            Effect::Replaces => {
-                format!("the {source}'s {name}: {chart:?} replaces {live:?}, which was set by hand")
+        let way = match effect {
+            Effect::Keeps if key != AnnotationKey::Hold => {
+                Some(FieldWay::AdoptSetting { key, value: live.clone() })
             }
-            Effect::Keeps if self.key == AnnotationKey::Hold => {
-                format!(
-                    "{name}: {live:?} stays, because an {} never ends a person's hold",
-                    applier.command()
-                )
-            }
-            Effect::Keeps => format!(
-                "{name}: {live:?} was set by hand, and stays until the {source} changes its \
-                 {chart:?}. Put it into {place}"
-            ),
-            Effect::Restores => format!(
-                "the {source} brings back {name}: {chart:?}, which was removed by hand. To remove it \
-                 for good, take it out of {place}"
-            ),
-            Effect::Removes => format!(
-                "the {source} drops {name}, so {} also removes {live:?}, which was set by hand",
-                applier.name()
-            ),
-        })
+            Effect::Restores => Some(FieldWay::DropSetting),
+            _ => None,
+        };
+        let harm = Harm::Field(FieldHarm::SetByHand { key, effect, chart, live });
+        Some(Problem::new(workload, harm, Vec::from_iter(way.map(Way::Field))))
     }
 }
 
@@ -137,6 +125,5 @@ mod tests {
         };
 
         assert_eq!(setting.effect(), expected);
-        assert_eq!(setting.describe("belay.dev/x", Applier::Helm).is_some(), expected.is_some());
     }
 }

@@ -3,7 +3,15 @@
 use belay_ownership::FieldPath;
 use serde_json::Value;
 
-use super::{ObjectName, Settings, chart_value::ChartValue, one_line, replicas};
+use super::{
+    ObjectName,
+    chart_value::ChartValue,
+    history::UnknownPrevious,
+    one_line,
+    owners::KeepField,
+    problem::{AcceptReason, FieldHarm, FieldWay, Harm, Problem, Purpose, Way},
+    replicas,
+};
 
 /// Values are truncated to this many characters in the report.
 const MAX_SHOWN_CHARS: usize = 120;
@@ -55,10 +63,8 @@ pub struct FieldVerdict {
     pub reason: String,
     /// Records the chart's value for the next upgrade.
     pub chart_value: Option<ChartValue>,
-    /// A warning for the user. It is the rest of a sentence whose subject is the field.
-    pub warning: Option<String>,
-    /// Like `warning`, but `--strict` does not refuse it. Its subject is the object.
-    pub hint: Option<String>,
+    /// Why the run fails, or what a person should know about the decision.
+    pub harm: Option<FieldHarm>,
     /// Whether KEDA scales the workload, and so starts it from 0 replicas when there is work.
     pub has_keda: bool,
 }
@@ -79,8 +85,7 @@ impl FieldVerdict {
             live,
             reason,
             chart_value: None,
-            warning: None,
-            hint: None,
+            harm: None,
             has_keda: false,
         }
     }
@@ -104,17 +109,8 @@ impl FieldVerdict {
         one_line(&format!("{verb} {object} {field} {values} ({})", self.reason))
     }
 
-    /// Formats the warnings about this field. They never show a value of a Secret.
-    pub fn format_warnings(&self, object: ObjectName<'_>, settings: &Settings) -> Vec<String> {
-        let mut warnings = Vec::new();
-        if let Some(warning) = &self.warning {
-            // A warning about an image names it, so all containers of that image share one.
-            warnings.push(match self.container {
-                Some(_) => format!("{object} {warning}"),
-                None => format!("{} of {object} {warning}", self.path),
-            });
-        }
-
+    /// Why the run fails, if that is the decision, and otherwise the warnings and hints.
+    pub fn problems(&self, object: ObjectName<'_>) -> Vec<Problem> {
         // An HPA never starts a workload that has 0 replicas, so a person must. There is no need if
         // KEDA will start it, or if the chart wants it stopped too.
         let stays_stopped = self.decision.keeps()
@@ -122,11 +118,63 @@ impl FieldVerdict {
             && self.live == 0
             && !self.has_keda
             && self.chart != 0;
-        if stays_stopped {
-            let start = replicas::how_to_start(object, &self.chart, settings);
-            warnings.push(format!("{object} stays at 0 replicas ({}); {start}", self.reason));
-        }
-        warnings
+
+        let harms =
+            self.harm.clone().into_iter().chain(stays_stopped.then_some(FieldHarm::StaysStopped));
+        let problems = harms.map(|harm| {
+            // The operator's updates cause this one, so `--strict` must not refuse it.
+            let is_harmful = !matches!(harm, FieldHarm::JobStaysOld { .. });
+            let ways = self.find_ways(&harm, object);
+            Problem { is_harmful, ..Problem::new(object, Harm::Field(harm), ways) }
+        });
+        problems.collect()
+    }
+
+    fn find_ways(&self, harm: &FieldHarm, object: ObjectName<'_>) -> Vec<Way> {
+        let namespace = object.namespace.to_owned();
+        let resource = object.for_kubectl();
+        let keep = |path, why: &UnknownPrevious, is_once| {
+            let field = KeepField::new(object.kind, object.name, path);
+            FieldWay::Keep { field, why: why.clone(), is_once }
+        };
+
+        let ways = match harm {
+            FieldHarm::StaysStopped | FieldHarm::StoppedByFailedRevision => {
+                // If the chart sets no count, Kubernetes' default is 1.
+                let count = self.chart.as_i64().unwrap_or(1);
+                vec![FieldWay::Start { count, namespace, workloads: [resource].into() }]
+            }
+            FieldHarm::NotStopped { why } => {
+                vec![FieldWay::Stop { why: why.clone(), namespace, workload: resource }]
+            }
+            FieldHarm::JobStays { .. } | FieldHarm::JobStaysOld { .. } => {
+                vec![FieldWay::DeleteJobs { namespace, jobs: [resource].into() }]
+            }
+            FieldHarm::JobNamedAfterVersion { running_image, .. } => {
+                let images = [running_image.clone()].into();
+                let needs_names = false;
+                return vec![
+                    Way::NameRunningVersion { purpose: Purpose::Keep, images, saved_from: None },
+                    Way::accept_image(AcceptReason::Run, object.name, needs_names),
+                ];
+            }
+            FieldHarm::KeptInDoubt { path, why } => {
+                let is_once = true;
+                vec![keep(path, why, is_once), FieldWay::SetChartValue]
+            }
+            FieldHarm::ResetInDoubt { path, why, .. } => {
+                let is_once = false;
+                vec![keep(path, why, is_once)]
+            }
+            FieldHarm::UnlocatedConflict { .. } => vec![FieldWay::TakeOutOfChart],
+            FieldHarm::NotText { .. } => vec![FieldWay::RenderUnderData],
+            FieldHarm::CountReset { cause, .. }
+            | FieldHarm::JobNotUpdated { cause, .. }
+            | FieldHarm::UnknownAutoscalers { cause }
+            | FieldHarm::UnknownJob { cause } => return vec![Way::correct(cause)],
+            _ => Vec::new(),
+        };
+        ways.into_iter().map(Way::Field).collect()
     }
 }
 

@@ -11,7 +11,7 @@ use belay_ownership::{Element, FieldPath, Identity, Operation};
 use serde_json::Value;
 
 use super::{
-    Applier, ApplyMode, Mode, Settings,
+    ApplyMode, Mode, Settings,
     chart_value::{COMMENT_PREFIX, ChartValue},
     comparison::move_string_data,
     object::{api_group, kind_and_name, namespace_or},
@@ -111,7 +111,7 @@ pub struct PreviousObject<'h> {
 }
 
 /// Why the chart's previous value is unknown.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum UnknownPrevious {
     /// No record can be read, or none contains the object.
     #[error("{0}")]
@@ -128,17 +128,6 @@ pub enum UnknownPrevious {
     /// Only a failed revision has the object, and Helm may not have applied it.
     #[error("revision {0} failed, and may not have delivered it")]
     Failed(u64),
-}
-
-impl UnknownPrevious {
-    /// Says that the earlier value is unknown, as part of a sentence. `noun` stands for that value.
-    pub(crate) fn explain(&self, applier: Applier, noun: &str) -> String {
-        match applier {
-            Applier::Helm => format!("the chart's earlier {noun} is unknown: {self}"),
-            // The cause is always that there is no Helm release.
-            Applier::Kubectl => format!("the manifest's earlier {noun} is unknown"),
-        }
-    }
 }
 
 /// Whether the chart has changed an image since a revision.

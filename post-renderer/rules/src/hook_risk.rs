@@ -27,7 +27,7 @@ pub const ACCOUNT: &str = "ServiceAccount";
 const GROUPS_OF_ALL_PODS: [&str; 3] =
     ["system:serviceaccounts", "system:authenticated", "system:unauthenticated"];
 
-/// Why a hook does not count as harmless, as part of a sentence.
+/// Why a hook may delete an object, as part of a sentence.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Risk {
     #[error("belay cannot tell what it does")]

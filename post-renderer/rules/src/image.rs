@@ -8,12 +8,17 @@
 //! use server-side apply, another manager owns the image, and no hook that runs first is a
 //! [risk](crate::hook_risk).
 
-use belay_workload::{image::is_writable, is_helm};
+use belay_workload::{
+    image::{has_same_repository, is_writable},
+    is_helm,
+};
 
 use super::{
     Applier, ApplyMode, Followed, ImageDecision, ImageQuestion, ImageVerdict, LiveContainer,
     LiveObject, LiveState, Mode, Owner, Role, Settings,
-    problem::{Difference, Harm, Problem, Way},
+    problem::{
+        Difference, Harm, ImageHarm, ImageWay, Problem, Purpose, Way, harm::short_version_of,
+    },
     refusal::{refuse_strip, repository::RepositoryChange},
 };
 
@@ -28,18 +33,24 @@ pub fn decide(question: &ImageQuestion<'_>, settings: &Settings) -> ImageVerdict
 
     let object = match &question.live {
         LiveState::Unknown { reason } => {
-            return fail(question, &format!("the live object could not be read: {reason}"));
+            let harm = Harm::Image(ImageHarm::UnreadableWorkload);
+            let failure = Problem::new(question.object_name(), harm, vec![Way::correct(reason)]);
+            return fail(
+                question,
+                &format!("the live object could not be read: {reason}"),
+                failure,
+            );
         }
         LiveState::NotFound => return pass(question, "not found: first install"),
         LiveState::Unnamed => {
-            return pass_with_warning(question, Vec::new(), "the manifest gives no name");
+            return pass_with_warning(question, "the manifest gives no name", ImageHarm::Unnamed);
         }
         LiveState::Found(object) => object,
     };
 
     // An object of another Helm release matters only if there is an image to keep. Otherwise Helm
     // itself refuses the object.
-    let verdict = decide_for_object(question, settings, object, Vec::new());
+    let mut verdict = decide_for_object(question, settings, object);
     let keeps_another_image =
         verdict.decision.image().is_some_and(|live| question.chart_image != Some(live));
     if !keeps_another_image {
@@ -47,37 +58,33 @@ pub fn decide(question: &ImageQuestion<'_>, settings: &Settings) -> ImageVerdict
     }
 
     let Some((live, upgraded)) = find_other_release(object, settings) else { return verdict };
-    let reason = format!("the live object belongs to the release {live}, not to {upgraded}");
     if settings.take_ownership {
-        let warnings = vec![format!("{reason}; --take-ownership takes it")];
-        return decide_for_object(question, settings, object, warnings);
+        verdict.warnings.push(warn(question, ImageHarm::TakenOver { live, upgraded }, None));
+        return verdict;
     }
 
+    let reason = format!("the live object belongs to the release {live}, not to {upgraded}");
     let ways = Vec::from_iter((settings.applier == Applier::Helm).then_some(Way::TakeOwnership));
     let refusal = Problem::new(question.object_name(), Harm::OtherRelease { live, upgraded }, ways);
-    refuse(question, &reason, refusal)
+    fail(question, &reason, refusal)
 }
 
 fn pass(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
-    ImageVerdict::new(question, ImageDecision::PASS, why)
+    ImageVerdict::new(question, ImageDecision::Pass, why)
 }
 
-fn pass_with_warning(
-    question: &ImageQuestion<'_>,
-    mut warnings: Vec<String>,
-    why: &str,
-) -> ImageVerdict {
-    warnings.push(why.to_owned());
-    ImageVerdict::new(question, ImageDecision::Pass { warning: Some(warnings.join("; ")) }, why)
+fn pass_with_warning(question: &ImageQuestion<'_>, why: &str, harm: ImageHarm) -> ImageVerdict {
+    ImageVerdict { warnings: vec![warn(question, harm, None)], ..pass(question, why) }
 }
 
-fn fail(question: &ImageQuestion<'_>, why: &str) -> ImageVerdict {
-    ImageVerdict::new(question, ImageDecision::Fail { reason: why.to_owned() }, why)
+fn warn(question: &ImageQuestion<'_>, harm: ImageHarm, way: Option<Way>) -> Problem {
+    Problem::new(question.object_name(), Harm::Image(harm), Vec::from_iter(way)).harmful()
 }
 
 /// `why` is for the container's line in the report.
-fn refuse(question: &ImageQuestion<'_>, why: &str, refusal: Problem) -> ImageVerdict {
-    ImageVerdict { refusal: Some(refusal), ..fail(question, why) }
+fn fail(question: &ImageQuestion<'_>, why: &str, failure: Problem) -> ImageVerdict {
+    let decision = ImageDecision::Fail { reason: why.to_owned() };
+    ImageVerdict { failure: Some(failure), ..ImageVerdict::new(question, decision, why) }
 }
 
 /// Names the object's Helm release and the one of this run, if they are not the same.
@@ -110,13 +117,13 @@ fn decide_for_object(
     question: &ImageQuestion<'_>,
     settings: &Settings,
     object: &LiveObject,
-    warnings: Vec<String>,
 ) -> ImageVerdict {
     let is_followed = object.followed == Followed::Yes;
     let Some(container) = &object.container else {
         if is_followed {
             let why = "the live object has no container of this name";
-            return pass_with_warning(question, warnings, why);
+            let container = question.container.to_owned();
+            return pass_with_warning(question, why, ImageHarm::NewContainer { container });
         }
         return pass(question, "a new container");
     };
@@ -126,16 +133,15 @@ fn decide_for_object(
         let moves = format!("the image moves from {running} to {chart}");
         // The option is also how users switch to a mirror, which is never refused here.
         if settings.accept_repository {
-            let warning = format!(
+            let why = format!(
                 "{moves}, accepted this once by --accept-repository: {} installs {}",
                 settings.applier.name(),
                 question.chart_image.unwrap_or_default().trim()
             );
-            let verdict = pass_with_warning(question, warnings, &warning);
-            return ImageVerdict { is_accepted: true, ..verdict };
+            return ImageVerdict { is_accepted: true, ..pass(question, &why) };
         }
         if let Some(refusal) = change.refuse(question) {
-            return refuse(question, &format!("{moves}, which needs --accept-repository"), refusal);
+            return fail(question, &format!("{moves}, which needs --accept-repository"), refusal);
         }
     }
 
@@ -151,13 +157,13 @@ fn decide_for_object(
             Mode::Preserve => choice = Choice::preserve(&container.image, owner.to_string()),
             Mode::Strip => {
                 if let Some(refusal) = refuse_strip(question.object_name(), settings) {
-                    return refuse(question, "--mode strip is refused", refusal);
+                    return fail(question, "--mode strip is refused", refusal);
                 }
                 choice = Choice::keep(&container.image, owner, settings);
             }
         }
     }
-    to_verdict(question, settings, container, choice, warnings)
+    to_verdict(question, settings, container, choice)
 }
 
 /// Who owns an image, apart from Helm.
@@ -182,11 +188,16 @@ impl<'o> ImageOwners<'o> {
 struct Choice {
     decision: ImageDecision,
     reason: String,
+    warning: Option<Problem>,
 }
 
 impl Choice {
     fn preserve(image: &str, reason: String) -> Self {
-        Self { decision: ImageDecision::Preserve { image: image.to_owned() }, reason }
+        Self {
+            decision: ImageDecision::Preserve { image: image.to_owned() },
+            reason,
+            warning: None,
+        }
     }
 
     /// Strips an image that `owner` holds if that is safe, and otherwise preserves it.
@@ -197,15 +208,16 @@ impl Choice {
         Self {
             decision: ImageDecision::Strip { image: image.to_owned() },
             reason: owner.to_string(),
+            warning: None,
         }
     }
 
-    fn pass(reason: &str, owner: Option<&Owner>, warning: Option<String>) -> Self {
+    fn pass(reason: &str, owner: Option<&Owner>, warning: Option<Problem>) -> Self {
         let reason = match owner {
             Some(owner) => format!("{reason}: {owner}"),
             None => reason.to_owned(),
         };
-        Self { decision: ImageDecision::Pass { warning }, reason }
+        Self { decision: ImageDecision::Pass, reason, warning }
     }
 }
 
@@ -218,13 +230,10 @@ fn choose(
     owners: &ImageOwners<'_>,
 ) -> Choice {
     let differs = question.chart_image != Some(&container.image);
-    let applier = settings.applier.name();
 
     if followed == Followed::Formerly && owners.is_listed {
-        let conflict = format!(
-            "its operator still owns the image, so {applier} conflicts until you add \
-             --force-conflicts once"
-        );
+        let harm = ImageHarm::StillOwned { container: question.container.to_owned() };
+        let conflict = warn(question, harm, Some(Way::Image(ImageWay::TakeImage)));
         let warning = if settings.may_conflict() && differs { Some(conflict) } else { None };
         return Choice::pass("Belay no longer follows it", owners.other, warning);
     }
@@ -242,64 +251,69 @@ fn choose(
         return Choice::pass("owned by nobody but Helm", owners.other, warning);
     };
 
-    let warning = if !differs {
-        None
-    } else if settings.applier == Applier::Kubectl {
-        warn_of_apply(owner, &container.image)
-    } else if settings.apply == ApplyMode::ServerSide {
-        Some("Helm will report a conflict with that manager".to_owned())
-    } else {
-        Some("Helm may overwrite that manager's image".to_owned())
-    };
+    // In a pipe, an earlier apply has set the image from the same file.
+    let is_own = settings.applier == Applier::Kubectl && owner.is_kubectl_apply();
+    let warning = (differs && !is_own).then(|| warn_of_owner(question, settings, owner, container));
     Choice::pass("owned by a manager that is not listed", owners.other, warning)
 }
 
-/// Warns that kubectl replaces the image of `owner`, unless an earlier apply has set it.
-fn warn_of_apply(owner: &Owner, live: &str) -> Option<String> {
-    if owner.is_kubectl_apply() {
-        return None;
-    }
-    Some(format!(
-        "this apply replaces {live}, which {} has set. To keep that image, write it into the \
-         manifest",
-        owner.manager
-    ))
+/// Warns that the chart's image meets one that `owner` has set.
+fn warn_of_owner(
+    question: &ImageQuestion<'_>,
+    settings: &Settings,
+    owner: &Owner,
+    LiveContainer { image, .. }: &LiveContainer,
+) -> Problem {
+    let harm = ImageHarm::SetByOther {
+        container: question.container.to_owned(),
+        manager: owner.manager.clone(),
+        version: short_version_of(image),
+        conflicts: settings.apply == ApplyMode::ServerSide,
+    };
+
+    // A person who uses Helm is told to set only the tag.
+    let can_name = settings.applier == Applier::Kubectl
+        || question.chart_image.is_some_and(|chart| has_same_repository(chart, image));
+    let images = [image.clone()].into();
+    let way = Way::NameRunningVersion { purpose: Purpose::Keep, images, saved_from: None };
+    warn(question, harm, can_name.then_some(way))
 }
 
 /// Builds the verdict, and overrides a choice that cannot be carried out.
 fn to_verdict(
     question: &ImageQuestion<'_>,
     settings: &Settings,
-    container: &LiveContainer,
-    Choice { decision, reason }: Choice,
-    mut warnings: Vec<String>,
+    live: &LiveContainer,
+    Choice { decision, reason, mut warning }: Choice,
 ) -> ImageVerdict {
     if decision.image().is_some() {
-        if container.image.is_empty() {
-            return pass_with_warning(question, warnings, "the live container has no image");
+        let container = question.container.to_owned();
+        if live.image.is_empty() {
+            let why = "the live container has no image";
+            return pass_with_warning(question, why, ImageHarm::NoLiveImage { container });
         }
-        if !is_writable(&container.image) {
-            return fail(question, "the live image has characters that no image reference has");
+        if !is_writable(&live.image) {
+            let why = "the live image has characters that no image reference has";
+            let harm = Harm::Image(ImageHarm::UnwritableImage { container });
+            return fail(question, why, Problem::new(question.object_name(), harm, Vec::new()));
         }
         if !question.has_image {
-            // Under server-side apply, an absent image is the same as a stripped one. That needs no
-            // warning, but `pass` would also drop those that have been collected so far.
-            if matches!(decision, ImageDecision::Strip { .. }) && warnings.is_empty() {
+            // Under server-side apply, an absent image is the same as a stripped one.
+            if matches!(decision, ImageDecision::Strip { .. }) {
                 return pass(question, "the chart sets no image");
             }
             let source = settings.applier.source();
             let why = format!("the {source} sets no image, and an absent one is never added");
-            return pass_with_warning(question, warnings, &why);
+            return pass_with_warning(question, &why, ImageHarm::NoChartImage { container });
         }
         if settings.force_replace && settings.apply == ApplyMode::ServerSide {
-            warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
+            let way = Way::Image(ImageWay::DoNotReplace);
+            warning = Some(warn(question, ImageHarm::ReplacedOnServerSide, Some(way)));
         }
     }
 
-    let ImageDecision::Pass { warning } = decision else {
-        return ImageVerdict { warnings, ..ImageVerdict::new(question, decision, &reason) };
-    };
-    warnings.extend(warning);
-    let warning = if warnings.is_empty() { None } else { Some(warnings.join("; ")) };
-    ImageVerdict::new(question, ImageDecision::Pass { warning }, &reason)
+    ImageVerdict {
+        warnings: Vec::from_iter(warning),
+        ..ImageVerdict::new(question, decision, &reason)
+    }
 }

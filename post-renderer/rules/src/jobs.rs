@@ -12,7 +12,7 @@ use belay_workload::{
 use serde_json::Value;
 
 use super::{
-    Applier, FetchError, FieldDecision, FieldVerdict, ObjectName,
+    FetchError, FieldDecision, FieldVerdict, ObjectName,
     chart_tag::ChartTag,
     chart_value::ChartValue,
     history::{ChartChange, PreviousObject},
@@ -20,12 +20,16 @@ use super::{
     kept::KeptImage,
     kept_index::KeptIndex,
     object::{items, kind_and_name},
-    parse_image, tag_of,
+    parse_image,
+    problem::{Difference, FieldHarm, harm::short_version_of},
+    tag_of,
     versions::{compare, is_higher, without_needless_digest},
 };
 
 /// Charts usually shorten a commit to this many characters.
 const SHORT_COMMIT_CHARS: usize = 7;
+
+const UNREADABLE: &str = "the Job could not be read";
 
 /// The image of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,7 +106,6 @@ pub struct HookOrJob<'a> {
     pub kept: &'a KeptIndex<'a>,
     /// Whether a hook may delete the live object before Helm applies this one.
     pub may_be_deleted: bool,
-    pub applier: Applier,
 }
 
 impl<'a> HookOrJob<'a> {
@@ -127,7 +130,7 @@ impl<'a> HookOrJob<'a> {
         let mut verdicts = Vec::new();
         for image in images(self.object) {
             let Some(choice) = self.choose(&image, live) else { continue };
-            let JobChoice { decision, image: kept, reason, warning, hint } = choice;
+            let JobChoice { decision, image: kept, reason, harm } = choice;
             let Image { path, container, image: chart, .. } = image;
 
             // A YAML comment records the chart's image for the next upgrade. Helm stores hooks
@@ -142,8 +145,7 @@ impl<'a> HookOrJob<'a> {
             verdicts.push(FieldVerdict {
                 container: Some(container.to_owned()),
                 chart_value,
-                warning,
-                hint,
+                harm,
                 ..FieldVerdict::new(decision, path, chart.into(), kept.into(), reason)
             });
         }
@@ -174,16 +176,15 @@ impl<'a> HookOrJob<'a> {
             // The permission to read Jobs is optional. Without it, a Job gets the chart's image, as
             // it would from plain Helm. Any other failure of the read is an error.
             Err(FetchError::Forbidden(why)) => {
-                let to_copy = to_copy?;
-                let warning = format!("may not run {}: {why}", to_copy.live);
-                Some(JobChoice::pass(format!("warning: it {warning}"), Some(warning)))
+                let version = short_version_of(&to_copy?.live);
+                let harm = FieldHarm::JobNotUpdated { version, cause: why.clone() };
+                Some(JobChoice::pass(UNREADABLE.to_owned(), Some(harm)))
             }
             Err(FetchError::Failed(why)) => Some(JobChoice {
                 decision: FieldDecision::Fail,
                 image: None,
-                reason: format!("the Job could not be read: {why}"),
-                warning: None,
-                hint: None,
+                reason: UNREADABLE.to_owned(),
+                harm: Some(FieldHarm::UnknownJob { cause: why.clone() }),
             }),
         }
     }
@@ -207,6 +208,7 @@ impl<'a> HookOrJob<'a> {
         live: &'a str,
     ) -> Option<JobChoice<'a>> {
         let reason = "the Job exists, and its template cannot change".to_owned();
+        let versions = Difference::of_images(live, image);
         let to_copy = self.kept.image_to_copy(image, self.namespace);
         let change = self.revisions.first().map(|deployed| deployed.change_of(path, image));
         if let Some(to_copy) = to_copy
@@ -215,14 +217,9 @@ impl<'a> HookOrJob<'a> {
         {
             // Helm 3 hides its hooks, so `may_be_deleted` does not know of every one.
             let is_old = !is_same_version(live, image) && !is_same_version(live, &to_copy.live);
-            let hint = (is_old && change == Some(ChartChange::Yes)).then(|| {
-                format!(
-                    "stays {live} although the chart now says {image}, because a Job cannot \
-                     change. If a hook deletes the Job, it runs again with that old image. To run \
-                     it with the workload's version, delete the Job and upgrade"
-                )
-            });
-            return Some(JobChoice { hint, ..JobChoice::preserve(live, reason, None) });
+            let is_news = is_old && change == Some(ChartChange::Yes);
+            let harm = is_news.then_some(FieldHarm::JobStaysOld { versions });
+            return Some(JobChoice::preserve(live, reason, harm));
         }
 
         let has_image_to_copy = to_copy.is_some();
@@ -249,24 +246,15 @@ impl<'a> HookOrJob<'a> {
         let is_in_doubt = live != image && !is_unchanged && change != Some(ChartChange::No);
         let order = to_copy.map(|to_copy| to_copy.order.clone()).unwrap_or_default();
         let is_behind_chart = is_higher(&order, image, live);
-        let mut warning = None;
-        if is_in_doubt || is_behind_chart {
-            warning = Some(format!(
-                "stays {live} although the {} says {image}, because a Job cannot change; to run it \
-                 again, delete the Job and {}",
-                self.applier.source(),
-                self.applier.command()
-            ));
-        }
-
-        Some(JobChoice::preserve(live, reason, warning))
+        let harm = (is_in_doubt || is_behind_chart).then_some(FieldHarm::JobStays { versions });
+        Some(JobChoice::preserve(live, reason, harm))
     }
 
     /// Gives the container the live image of `to_copy`, unless that would do harm.
     fn copy_image(self, path: &FieldPath, image: &str, to_copy: &'a KeptImage) -> JobChoice<'a> {
         let live = &to_copy.live;
         let workload = to_copy.workload_name();
-        let source = self.applier.source();
+        let versions = Difference::of_images(live, image);
         let own_change = self.own_change(path, image);
         let change = own_change.as_ref().unwrap_or(&to_copy.change);
         let is_same_version = is_tag_pinned_as(image, live) || image == live;
@@ -276,8 +264,8 @@ impl<'a> HookOrJob<'a> {
         // Helm upgrade.
         if is_pinned_as(image, live) && self.object["kind"] == "CronJob" && !is_hook(self.object) {
             let reason = "a CronJob outside a group keeps its bare tag".to_owned();
-            let warning = None;
-            return JobChoice::pass(reason, warning);
+            let harm = None;
+            return JobChoice::pass(reason, harm);
         }
 
         // A Job that is named after its version runs once for each version. With the old image, it
@@ -291,32 +279,27 @@ impl<'a> HookOrJob<'a> {
             && is_immutable(self.object)
             && is_named_after(self.object, image, live)
         {
-            let warning = format!(
-                "stays {image} while {workload} runs {live}, because the Job has that version in \
-                 its name. To run one version, set the {source}'s tag to the running one, or {}",
-                self.applier.accept_advice()
-            );
+            let running_image = without_needless_digest(live, image).to_owned();
+            let harm = FieldHarm::JobNamedAfterVersion { versions, workload, running_image };
             let reason = "the Job has the version in its name".to_owned();
-            return JobChoice::pass(reason, Some(warning));
+            return JobChoice::pass(reason, Some(harm));
         }
 
+        let reason = format!("as {workload}");
         if let Some(other) = self.kept.differing_from(to_copy) {
-            let other = format!("{} runs {}", other.workload_name(), other.live);
-            let reason = format!("as {workload}; warning: {other}");
-            return JobChoice::preserve(live, reason, Some(format!("gets {live}, but {other}")));
+            let versions = Difference::of_images(live, &other.live);
+            let harm = FieldHarm::JobBetweenVersions {
+                version: versions.running,
+                workload: other.workload_name(),
+                other: versions.chart,
+            };
+            return JobChoice::preserve(live, reason, Some(harm));
         }
 
-        let mut warning = None;
         // With an unchanged chart, the warning would be repeated at every upgrade.
-        if !is_same_version && is_untried && *change != ChartChange::No {
-            warning = Some(format!(
-                "gets {} instead of the {source}'s {image}; each {} gives it the image that \
-                 {workload} runs",
-                without_needless_digest(live, image),
-                self.applier.command()
-            ));
-        }
-        JobChoice::preserve(live, format!("as {workload}"), warning)
+        let is_news = !is_same_version && is_untried && *change != ChartChange::No;
+        let harm = is_news.then_some(FieldHarm::JobGetsRunningImage { versions, workload });
+        JobChoice::preserve(live, reason, harm)
     }
 
     /// Whether the chart has changed this object's image, if its own history can tell.
@@ -337,17 +320,16 @@ struct JobChoice<'a> {
     /// The image to write in place of the chart's.
     image: Option<&'a str>,
     reason: String,
-    warning: Option<String>,
-    hint: Option<String>,
+    harm: Option<FieldHarm>,
 }
 
 impl<'a> JobChoice<'a> {
-    fn preserve(image: &'a str, reason: String, warning: Option<String>) -> Self {
-        Self { decision: FieldDecision::Preserve, image: Some(image), reason, warning, hint: None }
+    fn preserve(image: &'a str, reason: String, harm: Option<FieldHarm>) -> Self {
+        Self { decision: FieldDecision::Preserve, image: Some(image), reason, harm }
     }
 
-    fn pass(reason: String, warning: Option<String>) -> Self {
-        Self { decision: FieldDecision::Pass, image: None, reason, warning, hint: None }
+    fn pass(reason: String, harm: Option<FieldHarm>) -> Self {
+        Self { decision: FieldDecision::Pass, image: None, reason, harm }
     }
 }
 
@@ -441,6 +423,11 @@ mod tests {
         json!({ "apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec })
     }
 
+    fn warns(verdict: &FieldVerdict) -> bool {
+        let job = ObjectName { kind: "Job", namespace: "shop", name: "tidy" };
+        verdict.problems(job).iter().any(|problem| problem.is_harmful)
+    }
+
     #[test]
     fn a_hook_that_lacks_the_digest_of_a_fixed_tag_is_skewed() {
         assert!(is_skewed("till:main", None, &format!("till:{PINNED}")));
@@ -492,7 +479,6 @@ mod tests {
         }));
         let revisions = &history.find_all(&rendered).collect::<Vec<_>>();
         let job = HookOrJob {
-            applier: Applier::Helm,
             object: &rendered,
             namespace: "shop",
             revisions,
@@ -504,7 +490,7 @@ mod tests {
         let verdicts = job.decide(Ok(stored.as_ref().filter(|job| is_immutable(job))));
 
         let image = verdicts[0].live.as_str().unwrap_or(&now);
-        assert_eq!((&image["till:".len()..], verdicts[0].warning.is_some()), expected);
+        assert_eq!((&image["till:".len()..], warns(&verdicts[0])), expected);
     }
 
     #[rstest]
@@ -539,10 +525,9 @@ mod tests {
                 revisions,
                 kept: &KeptIndex::new(kept),
                 may_be_deleted: false,
-                applier: Applier::Helm,
             }
             .decide(Ok(None));
-            assert_eq!((verdicts[0].decision, verdicts[0].warning.is_some()), (expected, true));
+            assert_eq!((verdicts[0].decision, warns(&verdicts[0])), (expected, true));
         }
     }
 }

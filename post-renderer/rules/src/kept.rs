@@ -152,7 +152,7 @@ pub fn decide_member_left_behind<'k>(
 
     let member = updated.into_iter().find(|member| identifies(chart, &member.live))?;
     let reason = format!("{} of its group runs that version", member.workload_name());
-    Some(ImageVerdict::new(question, ImageDecision::PASS, &reason))
+    Some(ImageVerdict::new(question, ImageDecision::Pass, &reason))
 }
 
 /// Whether Belay follows a container after this upgrade, and why. Unlike

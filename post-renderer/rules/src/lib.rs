@@ -10,7 +10,7 @@
 //!   a later rollback. They only give advice.
 //! - [`migration`] finds what a chart migrates with, and what the annotation `checked` says of it.
 //! - [`refusal`] finds the upgrades that would run the wrong version or skip its migration.
-//! - A refusal or a review returns a [`problem`] as facts, and only [`message`] puts it into words.
+//! - Every rule returns a [`problem`] as facts, and only [`message`] puts it into words.
 //! - [`mark`], [`handover`] and [`loan`] say what `belay` itself writes to the cluster.
 //!
 //! Every function here is pure. This crate is internal to Belay's programs.

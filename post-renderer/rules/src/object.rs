@@ -36,7 +36,7 @@ pub struct ObjectName<'a> {
 
 impl ObjectName<'_> {
     /// As kubectl names it, such as `deployment/web`.
-    pub(crate) fn for_kubectl(self) -> String {
+    pub fn for_kubectl(self) -> String {
         format!("{}/{}", self.kind.to_lowercase(), self.name)
     }
 }

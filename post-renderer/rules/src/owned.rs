@@ -15,7 +15,7 @@ use belay_ownership::{Element, Entry, FieldPath, conflict::ReportedConflict};
 use serde_json::Value;
 
 use super::{
-    Applier, ApplyMode, Comparison, FieldDecision, FieldVerdict, Settings,
+    ApplyMode, Comparison, FieldDecision, FieldVerdict, Settings,
     chart_value::ChartValue,
     comparison::leaves,
     forecast::is_built_in,
@@ -23,6 +23,7 @@ use super::{
     jobs,
     object::{is_image_field, is_subset, kind_and_name, set_field},
     owners::KeepField,
+    problem::FieldHarm,
     record::decode_base64,
 };
 
@@ -169,9 +170,7 @@ impl Comparison {
             .keep_fields
             .iter()
             .any(|kept| kept.covers(kind, name, &path) || kept.covers(kind, name, &rendered_path));
-        let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
         let is_kept_in_doubt = self.is_kept_in_doubt(&path, settings);
-        let source = settings.applier.source();
 
         let is_unchanged = match &previous {
             Ok(previous) => self.is_unchanged(&path, field, *previous, settings),
@@ -182,27 +181,20 @@ impl Comparison {
             _ if is_always_kept => None,
             Ok(true) => None,
             Ok(false) => {
+                let option = KeepField::new(kind, name, &rendered_path).to_string();
                 let detail = format!(
-                    " owns it, but the chart changed it; --keep-field {option} would keep the live \
-                     value"
+                    " owns it, but the chart changed it; --keep-field {} would keep the live value",
+                    quote(&option)
                 );
                 return field.verdict(FieldDecision::Pass, path, &detail);
             }
             // These owners, such as autoscalers, must not be reset because of a mere doubt.
             Err(why) if is_kept_in_doubt => Some(why),
             Err(why) => {
-                let warning = Some(format!(
-                    "is left to {} although {} set it, because {}. belay's --keep-field={option} \
-                     would keep the live value",
-                    settings.applier.name(),
-                    field.manager,
-                    why.explain(settings.applier, "value"),
-                ));
+                let manager = field.manager.clone();
+                let harm = Some(FieldHarm::ResetInDoubt { path: rendered_path, manager, why });
                 let detail = " owns it, but the chart may have changed it";
-                return FieldVerdict {
-                    warning,
-                    ..field.verdict(FieldDecision::Pass, path, detail)
-                };
+                return FieldVerdict { harm, ..field.verdict(FieldDecision::Pass, path, detail) };
             }
         };
 
@@ -220,14 +212,7 @@ impl Comparison {
                 Some(_) => chart_value.into_unknown(),
                 None => chart_value,
             }),
-            warning: doubt.map(|why| {
-                format!(
-                    "keeps its live value, because {}. If the live value is right, pass \
-                     --keep-field={option} to belay once; otherwise set the {source}'s value with \
-                     kubectl",
-                    why.explain(settings.applier, "one"),
-                )
-            }),
+            harm: doubt.map(|why| FieldHarm::KeptInDoubt { path: rendered_path, why }),
             ..field.verdict(settings.how_to_keep(), path, detail)
         }
     }
@@ -332,14 +317,13 @@ impl Comparison {
             return None;
         }
 
-        let reason = format!(
-            "{} owns {}, which cannot be found in the manifest; take it out of the {}",
-            conflict.manager,
-            conflict.field,
-            settings.applier.source()
-        );
+        let (field, manager) = (conflict.field.clone(), conflict.manager.clone());
+        let reason = format!("{manager} owns {field}, which cannot be found in the manifest");
         let path = FieldPath::root();
-        Some(FieldVerdict::new(FieldDecision::Fail, path, Value::Null, Value::Null, reason))
+        Some(FieldVerdict {
+            harm: Some(FieldHarm::UnlocatedConflict { field, manager }),
+            ..FieldVerdict::new(FieldDecision::Fail, path, Value::Null, Value::Null, reason)
+        })
     }
 
     pub(crate) fn is_workload_image(&self, path: &FieldPath) -> bool {
@@ -366,8 +350,9 @@ impl Comparison {
             return FieldVerdict { path, live: text.into(), ..verdict };
         }
 
-        let reason = format!("the value of {} is not text; render it under data", verdict.reason);
-        FieldVerdict { decision: FieldDecision::Fail, path, reason, ..verdict }
+        let reason = format!("the value of {} is not text", verdict.reason);
+        let harm = Some(FieldHarm::NotText { path: path.clone(), manager: verdict.reason.clone() });
+        FieldVerdict { decision: FieldDecision::Fail, path, reason, harm, ..verdict }
     }
 }
 
@@ -375,22 +360,12 @@ impl FieldVerdict {
     /// Falls back to the chart's value, because the API server rejects the live value in
     /// combination with the chart's other values.
     #[must_use]
-    pub fn into_refused(self, applier: Applier) -> Self {
-        let source = applier.source();
-        let warning = format!(
-            "gets the {source}'s value, because the API server refuses the one from {} together \
-             with the rest of the {source}",
-            self.reason
-        );
+    pub fn into_refused(self) -> Self {
+        let harm =
+            FieldHarm::InvalidValue { path: self.path.clone(), manager: self.reason.clone() };
         let reason =
             format!("{} owns it, but its value would make the object invalid", self.reason);
-        Self {
-            decision: FieldDecision::Pass,
-            chart_value: None,
-            warning: Some(warning),
-            reason,
-            ..self
-        }
+        Self { decision: FieldDecision::Pass, chart_value: None, harm: Some(harm), reason, ..self }
     }
 
     /// Puts the chart's value in place of the live one, for output that is printed and not applied.

@@ -19,7 +19,11 @@ use belay_workload::{
     release::{activations, images, last_activation, tag},
 };
 
-use super::{ImageDecision, ImageQuestion, ImageVerdict, parse_image, versions::is_higher};
+use super::{
+    ImageDecision, ImageQuestion, ImageVerdict, parse_image,
+    problem::{Harm, ImageHarm, Problem, harm::short_version_of},
+    versions::is_higher,
+};
 
 /// Returns the verdict for a followed container of a workload that does not exist. `releases` are
 /// those of its target, and `failed_in_group` the [failed versions](failed_versions) of its group.
@@ -49,7 +53,11 @@ pub fn decide(
     let image = images.find(|image| is_newer_version(image, chart_image, order))?;
 
     let decision = ImageDecision::Preserve { image: image.clone() };
-    Some(ImageVerdict::new(question, decision, "it ran before the workload was deleted"))
+    let harm = Harm::Image(ImageHarm::Recreated { version: short_version_of(image) });
+    Some(ImageVerdict {
+        warnings: vec![Problem::new(question.object_name(), harm, Vec::new())],
+        ..ImageVerdict::new(question, decision, "it ran before the workload was deleted")
+    })
 }
 
 /// The versions among these Releases that must not return.

@@ -7,7 +7,6 @@
 //! The rule looks for the autoscaler itself, not for the field's owner, because scaling to 0 erases
 //! the owner and later scaling does not restore it.
 
-use belay_api::shell::quote;
 use belay_ownership::{FieldPath, Identity};
 use serde_json::{Value, json};
 
@@ -16,6 +15,7 @@ use super::{
     chart_value::ChartValue,
     history::{CurrentField, History, PreviousObject, UnknownPrevious},
     owners::is_controller,
+    problem::FieldHarm,
     rollback::survives_removal,
 };
 
@@ -198,8 +198,8 @@ impl Replicas {
         FieldVerdict { chart_value: Some(chart_value), ..self.verdict(decision, reason) }
     }
 
-    fn pass(&self, reason: String, warning: Option<String>) -> FieldVerdict {
-        FieldVerdict { warning, ..self.verdict(FieldDecision::Pass, reason) }
+    fn pass(&self, reason: String) -> FieldVerdict {
+        self.verdict(FieldDecision::Pass, reason)
     }
 
     fn is_owned_only_by(&self, test: impl Fn(&Identity) -> bool) -> bool {
@@ -318,20 +318,6 @@ pub fn combine_searches(left: AutoscalerSearch, right: AutoscalerSearch) -> Auto
     }
 }
 
-/// Says how to start a workload that has 0 replicas, because its autoscaler may never do so.
-pub(crate) fn how_to_start(workload: ObjectName<'_>, chart: &Value, settings: &Settings) -> String {
-    let ObjectName { kind, namespace, name } = workload;
-    let workload = format!("{}/{name}", kind.to_lowercase());
-    // If the chart sets no count, Kubernetes' default is 1.
-    let count = chart.as_i64().unwrap_or(1);
-    format!(
-        "to start it, run `kubectl scale {} -n {}{} --replicas={count}`",
-        quote(&workload),
-        quote(namespace),
-        settings.cluster_flags.for_kubectl()
-    )
-}
-
 /// Decides replicas that [differ](Replicas::differ), or are
 /// [equal by chance](Replicas::is_equal_by_chance). Returns `None` if the chart merely changes a
 /// count that Helm set.
@@ -348,7 +334,7 @@ pub fn decide(
             ..decide_with_autoscaler(workload, replicas, autoscaler, previous, settings)
         }),
         Ok(None) => decide_without_autoscaler(workload, replicas, previous, settings),
-        Err(error) => Some(decide_after_failed_search(replicas, error, settings)),
+        Err(error) => Some(decide_after_failed_search(replicas, error)),
     }
 }
 
@@ -362,18 +348,14 @@ fn decide_with_autoscaler(
 ) -> FieldVerdict {
     let names = &autoscaler.names;
     match replicas.starts_or_stops(autoscaler, previous, settings) {
-        Ok(true) => pass_despite_autoscaler(workload, replicas, names, previous, settings),
+        Ok(true) => pass_despite_autoscaler(replicas, names, previous, settings),
         Ok(false) => replicas.keep(workload, names.clone(), settings),
         Err(why) => {
             let mut verdict = replicas.keep(workload, names.clone(), settings);
             verdict.chart_value = verdict.chart_value.map(ChartValue::into_unknown);
             // A count that stays at 0 has a warning of its own, unless KEDA will raise it.
             if replicas.live != 0 {
-                verdict.warning = Some(format!(
-                    "keeps its live value, because {}. To stop the workload, scale it to 0 with \
-                     kubectl",
-                    why.explain(settings.applier, "one")
-                ));
+                verdict.harm = Some(FieldHarm::NotStopped { why });
             }
             verdict
         }
@@ -382,7 +364,6 @@ fn decide_with_autoscaler(
 
 /// Lets the chart start or stop a workload that the autoscalers with these `names` target.
 fn pass_despite_autoscaler(
-    workload: ObjectName<'_>,
     replicas: &Replicas,
     names: &str,
     previous: WorkloadRevisions<'_>,
@@ -393,15 +374,13 @@ fn pass_despite_autoscaler(
         && settings.apply == ApplyMode::ClientSide
         && deployed_revision(previous).is_some_and(|deployed| deployed.stored(&path()).is_null());
     if is_untouched {
-        let start = how_to_start(workload, &replicas.chart, settings);
-        let warning = format!("stays at 0 from a failed revision, as the chart sets none; {start}");
         let reason = format!("a failed revision stopped it, despite {names}");
-        return replicas.pass(reason, Some(warning));
+        let harm = Some(FieldHarm::StoppedByFailedRevision);
+        return FieldVerdict { harm, ..replicas.pass(reason) };
     }
 
     let verb = if replicas.live == 0 { "starts" } else { "stops" };
-    let warning = None;
-    replicas.pass(format!("the chart {verb} it, despite {names}"), warning)
+    replicas.pass(format!("the chart {verb} it, despite {names}"))
 }
 
 /// Leaves the count to Helm, unless that would delete a count that `belay` has added. Plain Helm
@@ -429,27 +408,21 @@ fn decide_without_autoscaler(
     } else {
         format!("{live} live, but no autoscaler targets it")
     };
-    let warning = None;
-    Some(replicas.pass(reason, warning))
+    Some(replicas.pass(reason))
 }
 
 /// Fails the run, except that a missing permission only gets a warning. Plain Helm does not need
 /// that permission.
-fn decide_after_failed_search(
-    replicas: &Replicas,
-    error: &FetchError,
-    settings: &Settings,
-) -> FieldVerdict {
+fn decide_after_failed_search(replicas: &Replicas, error: &FetchError) -> FieldVerdict {
     let live = replicas.live;
-    let problem = format!("its autoscalers could not be listed: {error}");
-    match error {
-        FetchError::Forbidden(_) => {
-            let source = settings.applier.source();
-            let warning = format!("gets the {source}'s count instead of {live}, because {problem}");
-            replicas.pass(format!("warning: {live} live, and {problem}"), Some(warning))
-        }
-        FetchError::Failed(_) => replicas.verdict(FieldDecision::Fail, problem),
-    }
+    let cause = error.to_string();
+    let (decision, harm) = match error {
+        FetchError::Forbidden(_) => (FieldDecision::Pass, FieldHarm::CountReset { live, cause }),
+        FetchError::Failed(_) => (FieldDecision::Fail, FieldHarm::UnknownAutoscalers { cause }),
+    };
+
+    let reason = format!("{live} live, and its autoscalers could not be listed");
+    FieldVerdict { harm: Some(harm), ..replicas.verdict(decision, reason) }
 }
 
 fn deployed_revision(revisions: WorkloadRevisions<'_>) -> Option<PreviousObject<'_>> {

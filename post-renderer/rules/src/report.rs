@@ -13,19 +13,17 @@ pub enum ImageDecision {
         image: String,
     },
     /// Leave the manifest unchanged.
-    Pass { warning: Option<String> },
+    Pass,
     /// Fail the run.
     Fail { reason: String },
 }
 
 impl ImageDecision {
-    pub const PASS: Self = Self::Pass { warning: None };
-
     /// The live image, if it is kept.
     pub fn image(&self) -> Option<&str> {
         match self {
             Self::Preserve { image } | Self::Strip { image } => Some(image),
-            Self::Pass { .. } | Self::Fail { .. } => None,
+            Self::Pass | Self::Fail { .. } => None,
         }
     }
 
@@ -33,7 +31,7 @@ impl ImageDecision {
         match self {
             Self::Preserve { .. } => "preserve",
             Self::Strip { .. } => "strip",
-            Self::Pass { .. } => "pass",
+            Self::Pass => "pass",
             Self::Fail { .. } => "fail",
         }
     }
@@ -46,12 +44,12 @@ pub struct ImageVerdict {
     /// The container's line in the report, such as `preserve Deployment shop/web app
     /// ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2 (belay-operator, Apply)`.
     pub sentence: String,
-    /// Warnings about an image that is kept.
-    pub warnings: Vec<String>,
+    /// What a person should know about the decision. Some are only hints.
+    pub warnings: Vec<Problem>,
     /// Whether the chart's image replaces the running one because an option lets it.
     pub is_accepted: bool,
-    /// Set if the decision is to fail because the run is refused, and not because of an error.
-    pub refusal: Option<Problem>,
+    /// Why the run is refused or fails, if that is the decision.
+    pub failure: Option<Problem>,
 }
 
 impl ImageVerdict {
@@ -64,20 +62,14 @@ impl ImageVerdict {
         };
         let verb = decision.verb();
         let workload = question.object_name();
-        let warning = match &decision {
-            ImageDecision::Pass { warning: Some(warning) } if warning != reason => {
-                format!("; warning: {warning}")
-            }
-            _ => String::new(),
-        };
 
-        let sentence = format!("{verb} {workload} {container} {chart}{arrow} ({reason}{warning})");
+        let sentence = format!("{verb} {workload} {container} {chart}{arrow} ({reason})");
         Self {
             decision,
             sentence: one_line(&sentence),
             warnings: Vec::new(),
             is_accepted: false,
-            refusal: None,
+            failure: None,
         }
     }
 }

@@ -7,17 +7,15 @@
 mod stale;
 mod way_back;
 
-use belay_api::shell::quote;
 use belay_ownership::{Element, FieldPath};
 use belay_workload::WorkloadKind;
 use json_patch::jsonptr::PointerBuf;
 use serde_json::{Value, json};
 
 pub use self::{
-    stale::{StaleCount, StaleField, StaleRevision},
+    stale::StaleRevision,
     way_back::{
-        ReplacedImage, how_to_delete, how_to_go_back, how_to_go_back_by_upgrade, how_to_restore,
-        how_to_undo_despite_conflict, last_healthy_image,
+        ReplacedImage, last_healthy_image, report_restoration, way_back, way_back_by_upgrade,
     },
 };
 use super::{
@@ -26,14 +24,9 @@ use super::{
     history::PreviousObject,
     item_index,
     object::{enclosing_items, is_image_field, items, kind_and_name, namespace_or, set_field},
-    problem::{Harm, Problem},
+    problem::{Harm, Problem, RollbackHarm, RollbackWay, Way},
     replicas,
 };
-
-/// What to say when a release gets its first stripped revision.
-pub const FIRST_STRIP_WARNING: &str = "this revision lacks the fields that belay strips, so a rollback to \
-    it fails with --force-replace, with Helm 3, or after a forced rollback to an older one. \
-    Upgrade to its values instead, or give belay --mode=preserve";
 
 /// Whether Helm leaves this live object in place when a release drops it.
 pub(crate) fn survives_removal(live: &Value) -> bool {
@@ -79,17 +72,13 @@ fn stripped_with_comment(previous: PreviousObject<'_>) -> impl Iterator<Item = &
 /// What an upgrade does to an object with [stripped fields](stripped_fields).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Danger {
-    /// Set if this upgrade certainly causes the loss. It is not certain if it depends on what a
-    /// hook does, or on something that could not be read.
-    pub certain_loss: Option<Problem>,
-    /// Whether the rollback would lose the fields without this upgrade too. Refusing the upgrade
-    /// then saves nothing.
-    pub is_older: bool,
+    /// It lacks the way back, which is the same for all objects.
+    pub problem: Problem,
+    pub cause: LossCause,
     /// Whether the rollback would work, and lose nothing but a replica count.
     pub is_only_a_count: bool,
     /// What the upgrade removes, if that is the whole cause.
     pub removal: Option<Removal>,
-    pub sentence: String,
 }
 
 /// How an upgrade makes a rollback lose a stripped field.
@@ -100,6 +89,22 @@ pub enum LossCause {
     ClientSide,
     /// The upgrade writes the field, so that only Helm owns it.
     GivenBack,
+    /// The rollback would lose the field without this upgrade too, so a refusal saves nothing.
+    GivenBackEarlier,
+    /// A hook may delete the object, or somebody is deleting it.
+    MayBeDeleted,
+    Unreadable,
+}
+
+impl LossCause {
+    pub(crate) fn is_certain(self) -> bool {
+        !matches!(self, Self::MayBeDeleted | Self::Unreadable)
+    }
+
+    /// Whether this upgrade certainly causes the loss.
+    pub fn is_this_upgrade(self) -> bool {
+        self.is_certain() && self != Self::GivenBackEarlier
+    }
 }
 
 /// What a rollback would have to create again, but without an image.
@@ -117,6 +122,17 @@ pub struct RemovedWorkload {
     pub(crate) namespace: String,
 }
 
+/// Reports the workloads that Helm leaves in place although the chart has dropped them.
+pub fn report_kept_workloads(workloads: Vec<RemovedWorkload>) -> Option<Problem> {
+    if workloads.is_empty() {
+        return None;
+    }
+
+    let names = workloads.iter().map(|workload| workload.resource.clone()).collect();
+    let harm = Harm::Rollback(RollbackHarm::KeptWorkloads { workloads: names });
+    Some(Problem::of_run(harm, vec![Way::Rollback(RollbackWay::DeleteAfterUpgrade { workloads })]))
+}
+
 /// Two dry runs that show whether [fields that stay](Upgrade::find_left_behind) fail an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftBehind {
@@ -126,7 +142,7 @@ pub struct LeftBehind {
     pub without_fields: Value,
     pub manager: String,
     /// The warning to show if the API server accepts the object only without those fields.
-    pub sentence: String,
+    pub problem: Problem,
 }
 
 /// The upgrade of one object.
@@ -160,25 +176,21 @@ impl Upgrade<'_> {
         let live = self.live.transpose()?;
 
         let mut lost = stripped_fields(self.previous);
-        let mut is_older = false;
-        let mut own_cause = None;
-        let (is_certain, cause) = match self.find_loss(live, &mut lost, settings) {
-            Ok(Some(_)) if self.is_only_helms(&lost, settings) => {
-                is_older = true;
-                (true, "an earlier upgrade has given it back to Helm".to_owned())
-            }
-            Ok(Some(cause)) => {
-                own_cause = Some(cause);
-                (true, cause.describe().to_owned())
-            }
+        let mut ways = Vec::new();
+        let cause = match self.find_loss(live, &mut lost, settings) {
+            Ok(Some(_)) if self.is_only_helms(&lost, settings) => LossCause::GivenBackEarlier,
+            Ok(Some(cause)) => cause,
             Ok(None) if settings.objects_may_be_deleted => {
                 // `find_loss` has emptied the list, but a deleted object loses every stripped
                 // field.
                 lost = stripped_fields(self.previous);
-                (false, "the object may be deleted during this upgrade, as by a hook".to_owned())
+                LossCause::MayBeDeleted
             }
             Ok(None) => return None,
-            Err(why) => (false, format!("the object could not be read: {why}")),
+            Err(why) => {
+                ways.push(Way::correct(&why));
+                LossCause::Unreadable
+            }
         };
 
         let object = self.previous.object();
@@ -186,29 +198,20 @@ impl Upgrade<'_> {
         let (kind, name) = kind_and_name(object);
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or(&record.namespace);
         let object = ObjectName { kind, namespace, name };
-        let certain_loss = own_cause.map(|cause| {
-            let field = lost.first().filter(|_| !lost.iter().any(is_image_field)).cloned();
-            let harm = Harm::RollbackFails { revision: record.revision, field, cause };
-            Problem::new(object, harm, Vec::new())
-        });
 
+        let revision = record.revision;
         let is_only_a_count = lost == [replicas::path()];
-        let loss = if is_only_a_count {
-            // Kubernetes gives a workload without a count one replica.
-            let count = live.ok().and_then(|live| live["spec"]["replicas"].as_i64());
-            let now = count.map(|count| format!(", from {count} now")).unwrap_or_default();
-            format!("leave {object} with the default of 1 replica{now}: belay stripped the count")
+        let harm = if is_only_a_count {
+            let live = live.ok().and_then(|live| live["spec"]["replicas"].as_i64());
+            let is_certain = cause.is_certain();
+            Harm::Rollback(RollbackHarm::LosesCount { revision, live, is_certain })
         } else {
-            let fields: Vec<_> = lost.iter().map(FieldPath::to_string).collect();
-            format!("fail or lose a field: belay stripped {} of {object}", fields.join(" and "))
+            let field = lost.first().filter(|_| !lost.iter().any(is_image_field)).cloned();
+            Harm::RollbackFails { revision, field, cause }
         };
-        let sentence = format!(
-            "a rollback to revision {} {} {loss} from that revision, and {cause}",
-            record.revision,
-            if is_certain { "would" } else { "may" },
-        );
-        let removal = self.find_removal(&lost);
-        Some(Danger { certain_loss, is_older, is_only_a_count, removal, sentence })
+
+        let problem = Problem::new(object, harm, ways);
+        Some(Danger { problem, cause, is_only_a_count, removal: self.find_removal(&lost) })
     }
 
     fn find_removal(self, lost: &[FieldPath]) -> Option<Removal> {
@@ -247,7 +250,7 @@ impl Upgrade<'_> {
 
         let mut without_fields = comparison.rendered.clone();
         let mut removals = Vec::new();
-        let mut fields = Vec::new();
+        let mut paths = Vec::new();
         for path in stripped_with_comment(self.previous) {
             let is_dropped = path.value_in(&comparison.rendered).is_none()
                 && !kept
@@ -258,27 +261,27 @@ impl Upgrade<'_> {
                 && set_field(&mut without_fields, path.elements(), Value::Null).is_some()
             {
                 removals.push(json!({ "op": "remove", "path": pointer.as_str() }));
-                fields.push(path.to_string());
+                paths.push(path.clone());
             }
         }
-        if fields.is_empty() {
+        if paths.is_empty() {
             return None;
         }
 
         let namespace = comparison.live["metadata"]["namespace"].as_str();
         let namespace = namespace.unwrap_or(&self.previous.record().namespace);
-        let sentence = format!(
-            "Helm will fail on {kind} {namespace}/{name}: the chart drops {}, which belay had left \
-             to another owner, and the API server refuses the chart's new fields beside it. Run \
-             `kubectl patch {} -n {}{} --type=json -p {}`, and upgrade again",
-            fields.join(" and "),
-            quote(&format!("{}/{name}", kind.to_lowercase())),
-            quote(namespace),
-            settings.cluster_flags.for_kubectl(),
-            quote(&json!(removals).to_string()),
-        );
+        let object = ObjectName { kind, namespace, name };
+        let way = Way::Rollback(RollbackWay::RemoveFields {
+            paths,
+            namespace: namespace.to_owned(),
+            object: object.for_kubectl(),
+            patch: removals.into(),
+        });
+        let harm = Harm::Rollback(RollbackHarm::FieldsStay);
+        let problem = Problem::new(object, harm, vec![way]).harmful();
+
         let manager = comparison.helm_manager(settings).to_owned();
-        Some(LeftBehind { with_fields: comparison.rendered, without_fields, manager, sentence })
+        Some(LeftBehind { with_fields: comparison.rendered, without_fields, manager, problem })
     }
 
     /// Narrows `lost` to the fields that the rollback would lose, and returns why it would. Fails

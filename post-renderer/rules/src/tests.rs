@@ -5,6 +5,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::*;
+use crate::message::tests::to_line;
 
 const CHART: &str = "ghcr.io/acme/web:1.0.0";
 const LIVE: &str = "ghcr.io/acme/web:1.4.2";
@@ -51,7 +52,7 @@ fn settings(apply: ApplyMode) -> Settings {
 /// Summarizes a verdict as `preserve`, `strip`, `pass`, `pass+warn` or `fail`.
 fn summary(verdict: &ImageVerdict) -> &'static str {
     match &verdict.decision {
-        ImageDecision::Pass { warning: Some(_) } => "pass+warn",
+        ImageDecision::Pass if !verdict.warnings.is_empty() => "pass+warn",
         decision => decision.verb(),
     }
 }
@@ -91,7 +92,7 @@ fn the_owners_of_an_image_decide_whether_it_is_kept(
 #[rstest]
 fn a_first_install_passes(#[values(CSA, SSA, ApplyMode::Unknown)] apply: ApplyMode) {
     let verdict = decide(&ask(CHART, LiveState::NotFound), &settings(apply));
-    assert_eq!(verdict.decision, ImageDecision::PASS);
+    assert_eq!(verdict.decision, ImageDecision::Pass);
     assert_eq!(
         verdict.sentence,
         "pass Deployment shop/web app ghcr.io/acme/web:1.0.0 (not found: first install)"
@@ -118,7 +119,7 @@ fn offline_passes_everything(
     let question = ask(CHART, LiveState::Unknown { reason: "not asked".to_owned() });
     let question = ImageQuestion { namespace: "", ..question };
     let verdict = decide(&question, &settings);
-    assert_eq!(verdict.decision, ImageDecision::PASS);
+    assert_eq!(verdict.decision, ImageDecision::Pass);
     assert!(verdict.sentence.starts_with("pass Deployment web app "), "{}", verdict.sentence);
 }
 
@@ -126,7 +127,7 @@ fn offline_passes_everything(
 fn hooks_pass(#[values(CSA, SSA)] apply: ApplyMode) {
     let object = LiveState::Found(live(Followed::Yes, &["belay-operator"]));
     let question = ImageQuestion { role: Role::Hook, ..ask(CHART, object) };
-    assert_eq!(decide(&question, &settings(apply)).decision, ImageDecision::PASS);
+    assert_eq!(decide(&question, &settings(apply)).decision, ImageDecision::Pass);
 }
 
 #[rstest]
@@ -154,7 +155,10 @@ fn a_workload_of_another_release_fails_unless_it_is_taken_over(
     let settings = Settings { take_ownership, ..settings(apply) };
     let verdict = decide(&ask(CHART, LiveState::Found(object)), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
-    assert_eq!(verdict.warnings.iter().any(|note| note.contains("shop")), take_ownership);
+    assert_eq!(
+        verdict.warnings.iter().any(|warning| to_line(warning).contains("release shop/shop")),
+        take_ownership
+    );
 }
 
 #[rstest]
@@ -210,7 +214,7 @@ fn another_repository_fails(
 
     let accepting = Settings { accept_repository: true, ..settings(apply) };
     let accepted = decide(&question, &accepting);
-    assert_eq!(summary(&accepted) == "pass+warn", fails, "{accepted:?}");
+    assert_eq!(accepted.is_accepted, fails, "{accepted:?}");
 }
 
 #[test]
@@ -233,7 +237,7 @@ fn force_preserves_what_would_be_kept(
     let settings = Settings { force_replace: true, ..settings(apply) };
     let verdict = decide(&ask(CHART, LiveState::Found(live(followed, owners))), &settings);
     assert_eq!(summary(&verdict), expected, "{verdict:?}");
-    let refused = verdict.warnings.iter().any(|note| note.contains("Helm refuses"));
+    let refused = verdict.warnings.iter().any(|warning| to_line(warning).contains("Helm refuses"));
     assert_eq!(refused, apply == SSA && expected == "preserve");
 }
 
@@ -323,7 +327,7 @@ fn an_image_that_is_empty_in_the_chart_gets_the_live_one() {
     Followed::No,
     &["kubectl-edit"],
     "pass Deployment shop/web app ghcr.io/acme/web:1.0.0 (owned by a manager that is not listed: \
-     kubectl-edit, Update; warning: Helm will report a conflict with that manager)"
+     kubectl-edit, Update)"
 )]
 fn a_verdict_is_reported_in_one_line(
     #[case] apply: ApplyMode,

@@ -9,7 +9,7 @@ use crate::{
     helm::{Command, Invocation, Parent},
     program::{
         Context,
-        check::describe_deletion_of_all,
+        check::find_loss_of_all,
         process::error::RunError,
         read::{Revisions, Run, observe},
     },
@@ -58,7 +58,7 @@ fn check_way_back(context: &Context, manifest: &Manifest<'_>, report: &mut Repor
 
     let revisions = Revisions::parse(context, &observed);
     let run = Run::new(context, manifest, &observed, &revisions);
-    report.hint(describe_deletion_of_all(&run, &reader));
+    report.add_problems(find_loss_of_all(&run, &reader), run.wording());
 }
 
 fn may_be_helm_3(helm: &Invocation) -> bool {

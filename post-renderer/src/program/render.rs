@@ -2,6 +2,12 @@
 
 use std::borrow::Cow;
 
+use belay_render_rules::{
+    Settings,
+    message::Wording,
+    problem::{Harm, Problem, RunHarm, RunWay, Way},
+};
+
 use crate::{
     helm::{Command, DryRun},
     program::{
@@ -16,10 +22,6 @@ use crate::{
     scan::{self, Manifest},
     split,
 };
-
-const OUTPUT_DIR_WARNING: &str = "`helm template --output-dir` writes its files without belay's changes, \
-    so they have the chart's images, which may be outdated. Leave that flag out, and redirect the \
-    output";
 
 pub(super) fn render<'i>(
     context: &Context,
@@ -54,7 +56,12 @@ fn run_steps<'i>(
     // Helm 3 has written the files by now. Helm 4 writes what it gets back.
     let has_output_dir = context.parent.helm().is_some_and(|helm| helm.has_output_dir);
     if has_output_dir && !read::is_from_helm_4(manifest) && !context.cli.offline {
-        report.warn([OUTPUT_DIR_WARNING.to_owned()]);
+        let ways = vec![Way::Run(RunWay::RedirectOutput)];
+        let problem = Problem::of_run(Harm::Run(RunHarm::OutputDir), ways).harmful();
+        // No setting of the run changes these words.
+        let wording =
+            Wording { settings: &Settings::default(), prefix: &context.cli.annotation_prefix };
+        report.add_problems([problem], wording);
     }
 
     if manifest.input.trim_ascii().is_empty() {

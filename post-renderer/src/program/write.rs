@@ -39,18 +39,20 @@ pub(super) fn carry_out(
 
     if run.context.is_writing() {
         let lent = runtime.block_on(update_loans(run, cluster, writes, &marked, report));
-        for AvoidedFailure { workload, advice, stops_upgrade } in avoided {
+        let mut unavoided = Vec::new();
+        for AvoidedFailure { workload, problem, stops_upgrade } in avoided {
             if lent.contains(&&workload) {
                 continue;
             }
             if stops_upgrade {
                 return Err(WriteError::NotLent { workload: workload.to_string() });
             }
-            if advice.is_harmful && run.context.cli.strict {
-                return Err(WriteError::Strict { warning: advice.sentence });
+            if problem.is_harmful && run.context.cli.strict {
+                return Err(WriteError::Strict(run.wording().to_message(&problem)));
             }
-            report.advise(advice);
+            unavoided.push(problem);
         }
+        report.add_problems(unavoided, run.wording());
     }
 
     // Helm 4 rendered the input, but `belay` cannot see its process, so it cannot tell whether Helm

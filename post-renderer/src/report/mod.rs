@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use self::problems::Level;
-pub use self::problems::{Advice, Failure, Problems};
+pub use self::problems::{Failure, Problems};
 use crate::locate::Sourced;
 
 /// The report of one run, as `--report json` prints it.
@@ -210,17 +210,10 @@ impl Report {
         }
     }
 
-    /// Adds warnings of a harm, each only once. People see them, and `--strict` refuses the run.
-    pub fn warn(&mut self, warnings: impl IntoIterator<Item: Into<Message>>) {
+    /// Adds errors as warnings, each only once. People see them, and `--strict` refuses the run.
+    pub fn warn(&mut self, warnings: impl IntoIterator<Item = Message>) {
         for warning in warnings {
-            self.notes.extend(self.problems.add(Level::Warning, warning.into()));
-        }
-    }
-
-    /// Adds notes that people must see, but that report no harm by this run.
-    pub fn hint(&mut self, hints: impl IntoIterator<Item: Into<Message>>) {
-        for hint in hints {
-            self.notes.extend(self.problems.add(Level::Hint, hint.into()));
+            self.notes.extend(self.problems.add(Level::Warning, warning));
         }
     }
 
@@ -236,13 +229,9 @@ impl Report {
         }
     }
 
-    /// Adds a warning if the advice is about a harm, and otherwise a hint.
-    pub fn advise(&mut self, Advice { is_harmful, sentence }: Advice) {
-        if is_harmful {
-            self.warn([sentence]);
-        } else {
-            self.hint([sentence]);
-        }
+    /// Adds a problem that only the report has.
+    pub fn add_note(&mut self, problem: &Problem, wording: Wording<'_>) {
+        self.notes.push(wording.to_message(problem).to_one_line());
     }
 
     /// Formats only where the run looked, and how Helm applies.
@@ -281,7 +270,7 @@ impl From<&ImageDecision> for Word {
         match decision {
             ImageDecision::Preserve { .. } => Self::Preserve,
             ImageDecision::Strip { .. } => Self::Strip,
-            ImageDecision::Pass { .. } => Self::Pass,
+            ImageDecision::Pass => Self::Pass,
             ImageDecision::Fail { .. } => Self::Fail,
         }
     }

@@ -37,13 +37,6 @@ fn mark_ways(message: &Message) -> impl Iterator<Item = String> {
     message.ways.iter().map(|way| Level::Hint.mark(&way.to_string()))
 }
 
-/// A warning if it is about a harm, and otherwise a hint.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Advice {
-    pub is_harmful: bool,
-    pub sentence: String,
-}
-
 /// The problems that have not failed the run.
 #[derive(Debug, Clone, Default)]
 pub struct Problems {

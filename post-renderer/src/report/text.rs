@@ -56,7 +56,7 @@ mod tests {
     use belay_render_rules::message::Message;
 
     use super::*;
-    use crate::report::{Line, Word};
+    use crate::report::{Level, Line, Word};
 
     fn decision(sentence: &str) -> Line {
         Line {
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn each_note_is_marked_and_the_worst_comes_first() {
         let mut report = Report { notes: vec!["a".to_owned()], ..Report::new() };
-        report.hint(["b".to_owned()]);
+        report.notes.extend(report.problems.add(Level::Hint, Message::new("b")));
         report.warn([Message::new("c").with_command("to end it", "d")]);
 
         assert_eq!(report.to_text(), "warning: c\nhint: to end it: d\nhint: b\nnote: a\n");

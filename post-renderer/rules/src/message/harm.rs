@@ -120,8 +120,9 @@ impl Wording<'_> {
             }
             Harm::RollbackFails { revision, field, cause } => {
                 let field = field.as_ref().map_or("the image".to_owned(), ToString::to_string);
+                let verb = if cause.is_certain() { "would" } else { "may" };
                 let cause = cause.describe();
-                format!("a rollback to revision {revision} would lack {field}, because {cause}")
+                format!("a rollback to revision {revision} {verb} lack {field}, because {cause}")
             }
 
             Harm::Overridden { versions, past, doubt } => {
@@ -200,17 +201,25 @@ impl Wording<'_> {
                 let others = others.collect::<Vec<_>>().join(", and ");
                 format!("it runs {}, but {others}", shorten_hash(version))
             }
+
+            Harm::Image(harm) => self.describe_image_harm(harm),
+            Harm::Field(harm) => self.describe_field_harm(harm),
+            Harm::Rollback(harm) => harm.describe(),
+            Harm::Run(harm) => self.describe_run_harm(harm),
         }
     }
 }
 
 impl LossCause {
-    pub(crate) fn describe(self) -> &'static str {
+    fn describe(self) -> &'static str {
         match self {
             Self::Deleted => "this upgrade deletes the object",
             Self::Replaced => "--force-replace (--force) drops it",
             Self::ClientSide => "the rollback would use client-side apply",
             Self::GivenBack => "this upgrade gives it back to Helm",
+            Self::GivenBackEarlier => "an earlier upgrade gave it back to Helm",
+            Self::MayBeDeleted => "the object may be deleted during this upgrade",
+            Self::Unreadable => "the object could not be read",
         }
     }
 }
@@ -242,13 +251,13 @@ fn name_place(place: &Place) -> String {
 }
 
 /// Returns the running version and the chart's, with short hashes if those still differ.
-fn shorten(Difference { running, chart }: &Difference) -> (String, String) {
+pub(super) fn shorten(Difference { running, chart }: &Difference) -> (String, String) {
     let short = (shorten_hash(running), shorten_hash(chart));
     if short.0 == short.1 { (running.clone(), chart.clone()) } else { short }
 }
 
 /// Cuts the commit or the digest that a version ends with. A digest loses its algorithm too.
-fn shorten_hash(version: &str) -> String {
+pub(super) fn shorten_hash(version: &str) -> String {
     let start = version.trim_end_matches(|digit: char| digit.is_ascii_hexdigit());
     let hash = version.strip_prefix(start).unwrap_or_default();
     if hash.len() < MIN_HASH_DIGITS {

@@ -4,19 +4,27 @@
 //! its first line says only what would go wrong. Each way out has a line of its own, which ends
 //! with what to paste.
 
+mod field;
 mod harm;
+mod image;
+mod rollback;
+mod run;
 #[cfg(test)]
 pub(crate) mod tests;
+#[cfg(test)]
+mod warning_tests;
 mod way;
 
 use std::fmt;
 
 use belay_api::AnnotationPrefix;
 
-pub(crate) use self::way::save_versions;
-use crate::{Settings, problem::Problem};
+use crate::{
+    Settings,
+    problem::{Harm, ImageHarm, Problem},
+};
 
-/// How many characters the first line of a refusal may have, with names of the usual length.
+/// How many characters the first line of a message may have, with names of the usual length.
 pub const MAX_PROBLEM_CHARS: usize = 120;
 
 /// A problem in words.
@@ -54,6 +62,13 @@ impl Message {
         self
     }
 
+    /// Adds the error of a read, which is too long for the first line.
+    #[must_use]
+    pub fn with_cause(mut self, cause: &impl fmt::Display) -> Self {
+        self.ways.push(WayOut::correct(cause));
+        self
+    }
+
     /// The problem and its ways out on one line, for a place that has no more.
     pub fn to_one_line(&self) -> String {
         if self.ways.is_empty() {
@@ -71,6 +86,10 @@ impl From<String> for Message {
 }
 
 impl WayOut {
+    fn correct(cause: &impl fmt::Display) -> Self {
+        Self::advice(format!("correct the cause: {cause}"))
+    }
+
     fn advice(advice: impl Into<String>) -> Self {
         Self { advice: advice.into(), command: None }
     }
@@ -108,8 +127,15 @@ pub struct Wording<'a> {
 
 impl Wording<'_> {
     pub fn to_message(self, problem: &Problem) -> Message {
-        let line = format!("{}: {}", name_subject(problem), self.describe_harm(&problem.harm));
-        Message { problem: line, ways: self.describe_ways(problem) }
+        let harm = self.describe_harm(&problem.harm);
+        let line = if problem.subject.is_whole_run() {
+            harm
+        } else {
+            format!("{}: {harm}", name_subject(problem))
+        };
+
+        let ways = name_others(problem).into_iter().chain(self.describe_ways(problem));
+        Message { problem: line, ways: ways.collect() }
     }
 
     pub fn to_prose(self, problem: &Problem) -> Prose {
@@ -132,6 +158,23 @@ fn name_subject(problem: &Problem) -> String {
         (None, 0) => subject.to_string(),
         (None, count) => format!("{subject} and {count} more"),
     }
+}
+
+/// Names the objects that the first line only counts, where a person must look at each of them. One
+/// change of the chart ends a refusal for all, and one correction ends a failed read.
+fn name_others(problem: &Problem) -> Option<WayOut> {
+    let needs_names = match &problem.harm {
+        Harm::Image(harm) => *harm != ImageHarm::UnreadableWorkload,
+        Harm::Field(_) | Harm::Rollback(_) | Harm::RollbackFails { .. } => true,
+        _ => false,
+    };
+    if !needs_names || problem.others.is_empty() || problem.whole_group().is_some() {
+        return None;
+    }
+
+    let names: Vec<_> =
+        problem.others.iter().map(|other| other.object_name().to_string()).collect();
+    Some(WayOut::advice(format!("the same holds for {} too", names.join(" and "))))
 }
 
 fn to_sentences(ways: &[WayOut]) -> String {

@@ -248,7 +248,7 @@ fn verdict(title: &'static str, settings: Settings, chart_image: &str) -> Case {
         container: Some(LiveContainer { image: image("4.2.0"), owners: vec![owner] }),
     });
     let question = ImageQuestion { name: "web", live, ..ImageQuestion::of_till(chart_image) };
-    case(title, settings, "Deployment web", |_, settings| decide(&question, settings).refusal)
+    case(title, settings, "Deployment web", |_, settings| decide(&question, settings).failure)
 }
 
 fn record(template: &str) -> Record {
@@ -263,11 +263,10 @@ fn record(template: &str) -> Record {
 fn rollback(title: &'static str, cause: LossCause, removal: Option<Removal>) -> Case {
     let harm = Harm::RollbackFails { revision: 7, field: None, cause };
     let danger = Danger {
-        certain_loss: Some(Problem::new(WEB, harm, Vec::new())),
-        is_older: false,
+        problem: Problem::new(WEB, harm, Vec::new()),
+        cause,
         is_only_a_count: false,
         removal,
-        sentence: String::new(),
     };
     let settings = Settings { apply: ApplyMode::ServerSide, ..helm() };
     case(title, settings, "Deployment web", |_, settings| {
@@ -355,7 +354,11 @@ fn number_of_refusal(harm: &Harm) -> Option<usize> {
         | Harm::Ungrouped { .. }
         | Harm::LeftOut { .. }
         | Harm::OutOfReach { .. }
-        | Harm::Skew { .. } => return None,
+        | Harm::Skew { .. }
+        | Harm::Image(_)
+        | Harm::Field(_)
+        | Harm::Rollback(_)
+        | Harm::Run(_) => return None,
     })
 }
 

@@ -14,8 +14,8 @@ use crate::{
     Applier, Settings,
     chart::{Chart, ChartWorkload},
     problem::{
-        AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, Request, Way,
-        harm::version_of,
+        AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, Request, Revision,
+        Way, harm::version_of,
     },
     rollback::RemovedWorkload,
 };
@@ -185,9 +185,15 @@ impl Wording<'_> {
             }
 
             Way::KeepUntilUpgraded { workloads } => return self.keep_until_upgraded(workloads),
-            Way::PreserveFirst { release, revision, chart, then_strips } => {
-                return self.preserve_first(release, *revision, chart, *then_strips);
+            Way::PreserveFirst { revision, then_strips } => {
+                return self.preserve_first(revision, *then_strips);
             }
+
+            Way::Correct { cause } => WayOut::correct(cause),
+            Way::Image(way) => self.describe_image_way(way),
+            Way::Field(way) => self.describe_field_way(way),
+            Way::Rollback(way) => return self.describe_rollback_way(way),
+            Way::Run(way) => self.describe_run_way(*way),
         };
         vec![line]
     }
@@ -322,21 +328,14 @@ impl Wording<'_> {
     }
 
     fn keep_until_upgraded(self, workloads: &[RemovedWorkload]) -> Vec<WayOut> {
-        let for_each = |verb: &str, rest: &str| {
-            let commands = workloads.iter().map(|RemovedWorkload { resource, namespace }| {
-                self.kubectl(&format!("{verb} {}{rest}", quote(resource)), namespace)
-            });
-            commands.collect::<Vec<_>>().join(" && ")
-        };
-
         vec![
             WayOut::command(
                 "to let Helm keep the old workload, run this, and then the same upgrade again",
-                for_each("annotate", " helm.sh/resource-policy=keep"),
+                self.kubectl_for_each(workloads, "annotate", " helm.sh/resource-policy=keep"),
             ),
             WayOut::command(
                 "once that has succeeded, the old workload lacks its ConfigMaps, so remove it",
-                for_each("delete", ""),
+                self.kubectl_for_each(workloads, "delete", ""),
             ),
             WayOut::command(
                 "if it must not run beside the new chart, take the two upgrades in Belay's docs",
@@ -345,15 +344,7 @@ impl Wording<'_> {
         ]
     }
 
-    fn preserve_first(
-        self,
-        HelmRelease { name, namespace }: &HelmRelease,
-        revision: u64,
-        chart: &str,
-        then_strips: bool,
-    ) -> Vec<WayOut> {
-        let (name, namespace) = (quote(name), quote(namespace));
-        let arguments = format!("get values {name} -n {namespace} --revision {revision} -o yaml");
+    fn preserve_first(self, revision: &Revision, then_strips: bool) -> Vec<WayOut> {
         let last = if then_strips {
             WayOut::command("then run this upgrade again, with", self.option("--mode=strip"))
         } else {
@@ -363,10 +354,10 @@ impl Wording<'_> {
         vec![
             WayOut::command(
                 "first upgrade once without this change, with the values from",
-                self.settings.cluster_flags.helm(arguments),
+                self.get_values(revision),
             ),
             WayOut::command(
-                format!("for that upgrade, use the chart {chart}, Helm 4, belay and"),
+                format!("for that upgrade, use the chart {}, Helm 4, belay and", revision.chart),
                 self.option("--mode=preserve"),
             ),
             last,
@@ -374,7 +365,7 @@ impl Wording<'_> {
     }
 
     /// Advises one of the post-renderer's options for a single run.
-    fn run_once_with(self, start: &str, option: &str) -> WayOut {
+    pub(super) fn run_once_with(self, start: &str, option: &str) -> WayOut {
         let how = if self.settings.is_helm_embedded {
             "add once to the post-renderer's args"
         } else {
@@ -383,19 +374,42 @@ impl Wording<'_> {
         WayOut::command(format!("{start}, {how}"), self.option(option))
     }
 
-    fn option(self, option: &str) -> String {
+    pub(super) fn option(self, option: &str) -> String {
         if self.settings.is_helm_embedded {
             return option.to_owned();
         }
         self.settings.applier.option(option)
     }
 
-    fn kubectl(self, arguments: &str, namespace: &str) -> String {
+    pub(super) fn kubectl(self, arguments: &str, namespace: &str) -> String {
         self.settings.cluster_flags.kubectl(format!("{arguments} -n {}", quote(namespace)))
     }
 
+    pub(super) fn kubectl_for_each(
+        self,
+        workloads: &[RemovedWorkload],
+        verb: &str,
+        rest: &str,
+    ) -> String {
+        let commands = workloads.iter().map(|RemovedWorkload { resource, namespace }| {
+            self.kubectl(&format!("{verb} {}{rest}", quote(resource)), namespace)
+        });
+        commands.collect::<Vec<_>>().join(" && ")
+    }
+
+    pub(super) fn patch(
+        self,
+        object: &str,
+        namespace: &str,
+        patch_type: &str,
+        patch: &Value,
+    ) -> String {
+        let start = self.kubectl(&format!("patch {}", quote(object)), namespace);
+        format!("{start} --type={patch_type} -p {}", quote(&patch.to_string()))
+    }
+
     /// Formats an annotation as a line of a values file.
-    fn yaml(self, key: AnnotationKey, value: &str) -> String {
+    pub(super) fn yaml(self, key: AnnotationKey, value: &str) -> String {
         // YAML would read some values as another type, or not at all, unless they have quotes.
         let is_plain = value.starts_with(|first: char| first.is_ascii_lowercase() || first == '^')
             && value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"^./:,-_".contains(&byte))
@@ -433,7 +447,7 @@ impl Chart<'_> {
 
 /// The command that saves the running versions of a Helm release as the values file
 /// `versions.yaml`.
-pub(crate) fn save_versions(release: &str, namespace: &str, settings: &Settings) -> String {
+pub(super) fn save_versions(release: &str, namespace: &str, settings: &Settings) -> String {
     let arguments = format!("release values {} -n {}", quote(release), quote(namespace));
     format!("{} > versions.yaml", settings.cluster_flags.kubectl(arguments))
 }
@@ -451,6 +465,6 @@ fn hook_or_job(is_hook: bool) -> &'static str {
     if is_hook { "hook" } else { "Job" }
 }
 
-fn quote_all<'w>(words: impl IntoIterator<Item = &'w String>) -> String {
+pub(super) fn quote_all<'w>(words: impl IntoIterator<Item = &'w String>) -> String {
     words.into_iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }

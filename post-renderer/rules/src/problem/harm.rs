@@ -2,76 +2,154 @@
 
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
-use belay_workload::image::{digest_of, without_digest};
+use belay_workload::image::{digest_of, has_same_repository, without_digest};
 
+use super::{FieldHarm, ImageHarm, RollbackHarm, RunHarm};
 use crate::{parse_image, rollback::LossCause, rollout::Rollout, tag_of};
 
 /// What would go wrong, or what a person should know.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Harm {
     /// The chart asks for an image that would not be deployed.
-    IgnoredImage { versions: Difference, past: Past },
+    IgnoredImage {
+        versions: Difference,
+        past: Past,
+    },
     /// The same, while the image of a failed upgrade runs.
-    ImageOfFailedUpgrade { versions: Difference },
+    ImageOfFailedUpgrade {
+        versions: Difference,
+    },
     /// The chart moves the image to a mirror, and the image would stay where it is.
-    IgnoredMove { repositories: Difference },
+    IgnoredMove {
+        repositories: Difference,
+    },
     /// The chart's image is no image reference.
-    InvalidImage { text: String },
+    InvalidImage {
+        text: String,
+    },
     /// The chart moves the image to a repository that is no mirror.
-    OtherRepository { repositories: Difference },
+    OtherRepository {
+        repositories: Difference,
+    },
     /// The chart's older image would replace the running one.
-    OlderImage { versions: Difference, why: WhyOlder },
+    OlderImage {
+        versions: Difference,
+        why: WhyOlder,
+    },
     /// The workload would start below the version of the one that it replaces.
-    Renamed { versions: Difference, dropped: String },
+    Renamed {
+        versions: Difference,
+        dropped: String,
+    },
     /// Helm 3 would run a hook with the chart's image.
-    HiddenHook { hook: String, versions: Difference },
+    HiddenHook {
+        hook: String,
+        versions: Difference,
+    },
     /// Belay's updates would skip these hooks or Jobs.
-    SkippedHooks { names: Vec<String>, are_hooks: bool },
+    SkippedHooks {
+        names: Vec<String>,
+        are_hooks: bool,
+    },
     /// A version would start without the migration in this CronJob.
-    SkippedMigration { version: String, cron_job: String },
+    SkippedMigration {
+        version: String,
+        cron_job: String,
+    },
     /// These workloads have the followed image, and Belay would not update them.
-    LeftBehind { workloads: Vec<String> },
+    LeftBehind {
+        workloads: Vec<String>,
+    },
     /// The settings follow a source that does not release the workload's image.
-    OtherProduct { source: String, image: String },
+    OtherProduct {
+        source: String,
+        image: String,
+    },
     /// An annotation is unknown or invalid, as the operator's parser says.
-    InvalidSetting { description: String },
+    InvalidSetting {
+        description: String,
+    },
     /// Replacing the workload would remove these settings.
-    LostSettings { settings: Vec<(AnnotationKey, String)> },
+    LostSettings {
+        settings: Vec<(AnnotationKey, String)>,
+    },
     /// Helm 4 has cut the last newline off a text, or may have.
-    LostNewline { path: FieldPath, is_certain: bool },
+    LostNewline {
+        path: FieldPath,
+        is_certain: bool,
+    },
     /// `--mode strip` would let a client-side apply delete the image.
     StripDeletesImage,
     /// `--mode strip` is given, and it is unknown how Helm applies.
     StripMayDeleteImage,
     /// The live object belongs to another Helm release.
-    OtherRelease { live: String, upgraded: String },
-    /// Helm's automatic rollback would lose a stripped field. `field` is `None` for an image.
-    RollbackFails { revision: u64, field: Option<FieldPath>, cause: LossCause },
+    OtherRelease {
+        live: String,
+        upgraded: String,
+    },
+    /// A rollback would lose a stripped field, which is refused only if Helm rolls back by itself.
+    /// `field` is `None` for an image.
+    RollbackFails {
+        revision: u64,
+        field: Option<FieldPath>,
+        cause: LossCause,
+    },
 
     // `belay` refuses none of the following.
     /// The running image stays in place of the chart's. `doubt` says why it is unknown whether the
     /// chart has changed its image.
-    Overridden { versions: Difference, past: Past, doubt: Option<String> },
+    Overridden {
+        versions: Difference,
+        past: Past,
+        doubt: Option<String>,
+    },
     /// `--accept-image` is given, but is not meant for this image.
-    NotAccepted { versions: Difference },
+    NotAccepted {
+        versions: Difference,
+    },
     /// The chart's image replaces the running one, as the user has asked.
-    Accepted { versions: Difference, is_rollback: bool, skipped_migration: Option<String> },
+    Accepted {
+        versions: Difference,
+        is_rollback: bool,
+        skipped_migration: Option<String>,
+    },
     /// The pods of the running version are not ready, so Helm may wait in vain.
-    UnreadyVersion { version: String, rollout: Rollout },
+    UnreadyVersion {
+        version: String,
+        rollout: Rollout,
+    },
     /// The operator will not make the first update.
-    FirstUpdateWaits { why: WhyWaiting },
+    FirstUpdateWaits {
+        why: WhyWaiting,
+    },
     /// The workload has a `range`, but no `repo`.
     MissingRepo,
     /// Belay never follows this kind.
-    NeverFollowed { kind: String },
+    NeverFollowed {
+        kind: String,
+    },
     /// These workloads have the same version, and are not in the workload's group.
-    Ungrouped { workloads: Vec<String> },
+    Ungrouped {
+        workloads: Vec<String>,
+    },
     /// Belay could update these places too, but does not.
-    LeftOut { places: Vec<Place> },
+    LeftOut {
+        places: Vec<Place>,
+    },
     /// Only Helm can change the version in these places.
-    OutOfReach { places: Vec<Place> },
+    OutOfReach {
+        places: Vec<Place>,
+    },
     /// The workload runs `version`, and each of these places gets another one.
-    Skew { version: String, others: Vec<(Place, String)> },
+    Skew {
+        version: String,
+        others: Vec<(Place, String)>,
+    },
+
+    Image(ImageHarm),
+    Field(FieldHarm),
+    Rollback(RollbackHarm),
+    Run(RunHarm),
 }
 
 impl Harm {
@@ -143,6 +221,14 @@ impl Difference {
         Self { running: version_beside(running, chart), chart: version_beside(chart, running) }
     }
 
+    /// The two versions, or the whole images if they are from different repositories.
+    pub(crate) fn of_images(running: &str, chart: &str) -> Self {
+        if has_same_repository(running, chart) {
+            return Self::of_versions(running, chart);
+        }
+        Self { running: running.to_owned(), chart: chart.trim().to_owned() }
+    }
+
     /// The two registries if the paths are the same, the two paths if the registries are, and
     /// otherwise both.
     pub(crate) fn of_repositories(running: &str, chart: &str) -> Self {
@@ -170,6 +256,11 @@ fn version_beside(image: &str, other: &str) -> String {
         Some(tag) if tag_of(other).as_ref() != Some(&tag) => tag,
         _ => version_of(image),
     }
+}
+
+/// An image's tag, or its digest if it has no tag.
+pub(crate) fn short_version_of(image: &str) -> String {
+    tag_of(image).unwrap_or_else(|| version_of(image))
 }
 
 /// What follows the repository in an image, or in a text that is meant as one.

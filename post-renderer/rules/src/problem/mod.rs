@@ -3,7 +3,11 @@
 //! A rule looks at one workload at a time, but a chart gives one tag and one set of annotations to
 //! many. So [`merge`] makes one problem of all those that have the same cause.
 
+mod field;
 pub(crate) mod harm;
+mod image;
+mod rollback;
+mod run;
 mod way;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +16,11 @@ use belay_api::annotations::AnnotationKey;
 use belay_workload::WorkloadKind;
 
 pub use self::{
+    field::{FieldHarm, FieldWay},
     harm::{Difference, Harm, Past, Place, WhyOlder, WhyWaiting},
+    image::{ImageHarm, ImageWay},
+    rollback::{ImageReturn, Revision, RollbackHarm, RollbackWay, SetImage},
+    run::{RunHarm, RunWay},
     way::{AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, Request, Way},
 };
 use crate::{ObjectName, chart::ChartWorkload};
@@ -31,8 +39,8 @@ pub struct Problem {
     pub is_harmful: bool,
 }
 
-/// An object that has a problem.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// An object that has a problem. The default stands for the whole run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
     pub kind: String,
     pub namespace: String,
@@ -41,6 +49,10 @@ pub struct Subject {
 }
 
 impl Subject {
+    pub(crate) fn is_whole_run(&self) -> bool {
+        self.kind.is_empty()
+    }
+
     pub fn object_name(&self) -> ObjectName<'_> {
         ObjectName { kind: &self.kind, namespace: &self.namespace, name: &self.name }
     }
@@ -58,7 +70,7 @@ impl From<&ChartWorkload> for Subject {
 }
 
 impl Problem {
-    pub(crate) fn new(object: ObjectName<'_>, harm: Harm, ways: Vec<Way>) -> Self {
+    pub fn new(object: ObjectName<'_>, harm: Harm, ways: Vec<Way>) -> Self {
         let subject = Subject {
             kind: object.kind.to_owned(),
             namespace: object.namespace.to_owned(),
@@ -70,6 +82,17 @@ impl Problem {
 
     pub(crate) fn of_workload(workload: &ChartWorkload, harm: Harm, ways: Vec<Way>) -> Self {
         Self { subject: workload.into(), others: BTreeSet::new(), harm, ways, is_harmful: false }
+    }
+
+    /// A problem of no single object.
+    pub fn of_run(harm: Harm, ways: Vec<Way>) -> Self {
+        Self { subject: Subject::default(), others: BTreeSet::new(), harm, ways, is_harmful: false }
+    }
+
+    /// Makes this a warning, which `--strict` refuses, in place of a hint.
+    #[must_use]
+    pub fn harmful(self) -> Self {
+        Self { is_harmful: true, ..self }
     }
 
     /// Says which group the subject is in.
@@ -132,6 +155,17 @@ pub fn merge(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
     merge_within(by_group, Scope::Namespace)
 }
 
+/// Merges problems that all have the same `way` out, and gives it only to the last. That one is a
+/// warning if any is, because `--strict` shows no others.
+pub fn merge_with_way(problems: impl IntoIterator<Item = Problem>, way: Way) -> Vec<Problem> {
+    let mut problems = merge(problems);
+    problems.sort_by_key(|problem| problem.is_harmful);
+    if let Some(last) = problems.last_mut() {
+        last.ways.push(way);
+    }
+    problems
+}
+
 fn merge_within(problems: Vec<Problem>, scope: Scope) -> Vec<Problem> {
     let mut positions = BTreeMap::new();
     let mut by_cause: Vec<Vec<Problem>> = Vec::new();
@@ -156,8 +190,10 @@ fn merge_alike(mut alike: Vec<Problem>, scope: Scope) -> Vec<Problem> {
 
     let mut merged: Vec<Problem> = Vec::new();
     for problem in alike {
+        let needs_own_ways =
+            scope != Scope::Group || problem.ways.iter().any(Way::helps_only_its_object);
         let speaker =
-            merged.iter_mut().find(|first| scope == Scope::Group || first.has_ways_like(&problem));
+            merged.iter_mut().find(|first| !needs_own_ways || first.has_ways_like(&problem));
         match speaker {
             Some(speaker) => speaker.absorb(problem, scope),
             None => merged.push(problem),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use belay_api::annotations::{AnnotationKey, Approval};
 
-use super::Scope;
+use super::{FieldWay, ImageWay, Revision, RollbackWay, RunWay, Scope};
 use crate::rollback::RemovedWorkload;
 
 /// A way out of a problem, or one step of it.
@@ -126,11 +126,18 @@ pub enum Way {
     },
     /// First store a revision with all images, from the chart and the values of this one.
     PreserveFirst {
-        release: HelmRelease,
-        revision: u64,
-        chart: String,
+        revision: Revision,
         then_strips: bool,
     },
+
+    /// End the error of a read, which may name a permission to add.
+    Correct {
+        cause: String,
+    },
+    Image(ImageWay),
+    Field(FieldWay),
+    Rollback(RollbackWay),
+    Run(RunWay),
 }
 
 /// Why the chart should name the running version.
@@ -206,6 +213,15 @@ pub struct Addition {
 }
 
 impl Way {
+    pub fn correct(cause: &impl ToString) -> Self {
+        Self::Correct { cause: cause.to_string() }
+    }
+
+    /// Whether another member of a group gains nothing by this way, and so needs its own.
+    pub(super) fn helps_only_its_object(&self) -> bool {
+        matches!(self, Self::Correct { .. } | Self::Image(_) | Self::Field(_) | Self::Rollback(_))
+    }
+
     /// Whether the two differ at most in the workloads that they name.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         match (self, other) {
@@ -216,7 +232,11 @@ impl Way {
             (Self::AskOperator { request, .. }, Self::AskOperator { request: other, .. }) => {
                 request == other
             }
-            (Self::AcceptImage { .. }, Self::AcceptImage { .. }) => true,
+            (Self::AcceptImage { .. }, Self::AcceptImage { .. })
+            | (
+                Self::Field(FieldWay::DeleteJobs { .. }),
+                Self::Field(FieldWay::DeleteJobs { .. }),
+            ) => true,
             (
                 Self::RequireApproval { approval, .. },
                 Self::RequireApproval { approval: other, .. },
@@ -224,6 +244,10 @@ impl Way {
             (Self::DropSettings { keys, .. }, Self::DropSettings { keys: other, .. }) => {
                 keys == other
             }
+            (
+                Self::Field(FieldWay::Start { count, .. }),
+                Self::Field(FieldWay::Start { count: other, .. }),
+            ) => count == other,
             _ => self == other,
         }
     }
@@ -256,6 +280,14 @@ impl Way {
             | (
                 Self::DropSettings { workloads: names, .. },
                 Self::DropSettings { workloads: others, .. },
+            )
+            | (
+                Self::Field(FieldWay::Start { workloads: names, .. }),
+                Self::Field(FieldWay::Start { workloads: others, .. }),
+            )
+            | (
+                Self::Field(FieldWay::DeleteJobs { jobs: names, .. }),
+                Self::Field(FieldWay::DeleteJobs { jobs: others, .. }),
             ) => names.extend(others),
             _ => {}
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     Settings,
-    problem::{HelmRelease, Problem, Way, merge},
+    problem::{Problem, Way, merge_with_way},
     record::Record,
     rollback::{Danger, Removal},
 };
@@ -14,11 +14,8 @@ pub fn refuse_automatic_rollback(
     dangers: &[Danger],
     settings: &Settings,
 ) -> Vec<Problem> {
-    let mut problems = merge(dangers.iter().filter_map(|danger| danger.certain_loss.clone()));
-    if let Some(last) = problems.last_mut() {
-        last.ways.push(find_way(record, dangers, settings));
-    }
-    problems
+    let problems = dangers.iter().map(|danger| danger.problem.clone());
+    merge_with_way(problems, find_way(record, dangers, settings))
 }
 
 fn find_way(record: &Record, dangers: &[Danger], settings: &Settings) -> Way {
@@ -36,10 +33,5 @@ fn find_way(record: &Record, dangers: &[Danger], settings: &Settings) -> Way {
         return Way::KeepUntilUpgraded { workloads };
     }
 
-    Way::PreserveFirst {
-        release: HelmRelease { name: record.name.clone(), namespace: record.namespace.clone() },
-        revision: record.revision,
-        chart: record.chart_and_version(),
-        then_strips: only_removes,
-    }
+    Way::PreserveFirst { revision: record.into(), then_strips: only_removes }
 }

@@ -8,26 +8,14 @@ use std::collections::BTreeSet;
 
 use belay_ownership::FieldPath;
 
-use super::way_back::{helm_rollback, how_to_go_back};
+use super::way_back::way_back;
 use crate::{
-    Comparison, Settings, comparison::leaves, history::PreviousObject, record::Record, replicas,
+    Comparison, Settings,
+    comparison::leaves,
+    history::PreviousObject,
+    problem::{Harm, Problem, RollbackHarm, RollbackWay, Way, merge_with_way},
+    record::Record,
 };
-
-/// A replica count that differs from the one in a revision.
-#[derive(Debug)]
-pub struct StaleCount {
-    /// For example `Deployment shop/web`.
-    pub workload: String,
-    pub live: i64,
-    pub stored: i64,
-}
-
-/// Any other kept field that differs from the one in a revision. Its values may be secret.
-#[derive(Debug)]
-pub struct StaleField {
-    pub object: String,
-    pub path: FieldPath,
-}
 
 impl Comparison {
     /// Finds the fields that a controller still owns after this upgrade, and for which `previous`
@@ -67,8 +55,10 @@ impl Comparison {
 #[derive(Debug)]
 pub struct StaleRevision<'a> {
     pub record: &'a Record,
-    pub counts: Vec<StaleCount>,
-    pub fields: Vec<StaleField>,
+    /// Each has the harm `StaleCount`.
+    pub counts: Vec<Problem>,
+    /// Each has the harm `StaleFields`.
+    pub fields: Vec<Problem>,
     /// Whether Helm rolls back by itself if the upgrade fails, and without force.
     pub stops_automatic_rollback: bool,
     /// Whether another message names the way back, because the rollback needs more than force.
@@ -76,36 +66,27 @@ pub struct StaleRevision<'a> {
 }
 
 impl StaleRevision<'_> {
-    /// Returns the line for Helm's log, unless no field conflicts.
-    pub fn describe(&self, settings: &Settings) -> Option<String> {
-        let counts =
-            self.counts.iter().map(|count| format!("{} of {}", replicas::path(), count.workload));
-        let fields = self.fields.iter().map(|field| format!("{} of {}", field.path, field.object));
-        let conflicts: Vec<_> = counts.chain(fields).collect();
-        if conflicts.is_empty() {
-            return None;
+    /// Returns the conflicts, of which the last has the way back.
+    pub fn into_problems(self) -> Vec<Problem> {
+        // Force is bearable only for a count.
+        let way = if !self.fields.is_empty() {
+            Some(way_back(self.record, &[]))
+        } else if self.has_other_advice {
+            None
+        } else {
+            Some(Way::Rollback(RollbackWay::RollBack { first: Vec::new(), to: self.record.into() }))
+        };
+
+        let mut problems = self.counts;
+        problems.extend(self.fields);
+        if self.stops_automatic_rollback && !problems.is_empty() {
+            let harm = Harm::Rollback(RollbackHarm::AutomaticRollbackStops);
+            problems.push(Problem::of_run(harm, Vec::new()));
         }
 
-        let mut problem = format!(
-            "a rollback to revision {} would conflict on {}",
-            self.record.revision,
-            conflicts.join(" and ")
-        );
-        if self.stops_automatic_rollback {
-            problem += ", so Helm's automatic rollback would leave the new values live";
+        match way {
+            Some(way) => merge_with_way(problems, way),
+            None => problems,
         }
-        if !self.fields.is_empty() {
-            return Some(format!("{problem}; {}", how_to_go_back(self.record, &[], settings)));
-        }
-
-        let changes = self.counts.iter().map(|StaleCount { workload, live, stored }| {
-            format!("the replicas of {workload} to {stored}, from {live} now")
-        });
-        let changes = changes.collect::<Vec<_>>().join(", and ");
-        if self.has_other_advice {
-            return Some(format!("{problem}; with --force-conflicts, it sets {changes}"));
-        }
-        let command = helm_rollback(self.record, settings);
-        Some(format!("{problem}; to go back, run `{command}`. That flag sets {changes}"))
     }
 }

@@ -1,4 +1,4 @@
-//! Words the command that undoes an upgrade where a plain `helm rollback` would fail.
+//! Finds the way to undo an upgrade where a plain `helm rollback` would fail.
 
 use std::collections::BTreeSet;
 
@@ -6,20 +6,21 @@ use belay_api::{
     AnnotationPrefix, Open, Release,
     annotations::AnnotationKey,
     release::{Activation, Verdict},
-    shell::quote,
 };
 use belay_workload::{
     ContainerName,
     annotations::annotation,
-    loan::BORROWER,
     order::Order,
     release::{activations, images, tag},
 };
 use serde_json::Value;
 
-use super::RemovedWorkload;
 use crate::{
-    ImageQuestion, Settings, message::save_versions, record::Record, tag_of, versions::is_higher,
+    ImageQuestion,
+    problem::{Harm, ImageReturn, Problem, RollbackHarm, RollbackWay, SetImage, Way},
+    record::Record,
+    tag_of,
+    versions::is_higher,
 };
 
 /// A running image that an accepted one replaces, or has replaced in a failed upgrade.
@@ -36,26 +37,24 @@ pub struct ReplacedImage<'a> {
 }
 
 impl ReplacedImage<'_> {
-    /// The arguments of kubectl with which the operator brings the earlier version back. It does
-    /// that only for a lower version.
-    fn rollback(&self) -> Option<String> {
-        let target = quote(self.target.as_ref()?);
-        let Some(earlier) = self.earlier else {
-            // The operator then chooses the last healthy version itself.
-            return Some(format!("release rollback {target} --wait"));
+    /// The operator brings the earlier version back only if that is a lower one.
+    fn rollback(&self) -> Option<ImageReturn> {
+        let tag = match self.earlier {
+            Some(earlier) if is_higher(self.order, self.next, earlier) => Some(tag_of(earlier)?),
+            Some(_) => return None,
+            None => None,
         };
-
-        if !is_higher(self.order, self.next, earlier) {
-            return None;
-        }
-        Some(format!("release rollback {target} --to {} --wait", quote(&tag_of(earlier)?)))
+        let namespace = self.question.namespace.to_owned();
+        Some(ImageReturn::ByOperator { namespace, target: self.target.clone()?, tag })
     }
 
-    fn set_image(&self) -> Option<String> {
-        let ImageQuestion { kind, name, container, .. } = self.question;
-        let workload = format!("{}/{name}", kind.to_lowercase());
-        let assignment = format!("{container}={}", self.earlier?);
-        Some(format!("set image {} {}", quote(&workload), quote(&assignment)))
+    fn set_image(&self) -> Option<SetImage> {
+        Some(SetImage {
+            namespace: self.question.namespace.to_owned(),
+            workload: self.question.object_name().for_kubectl(),
+            container: self.question.container.to_owned(),
+            image: self.earlier?.to_owned(),
+        })
     }
 }
 
@@ -102,129 +101,47 @@ fn was_skipped(
         && rank.is_below(&order.rank(tag(left), published))
 }
 
-/// Says how to return to a revision from which fields were stripped.
+/// The way to return to a revision from which fields were stripped.
 ///
 /// An upgrade to its values would keep an accepted image, and `helm rollback` would remove that
 /// image while Helm owns it. So somebody else writes the earlier image first.
-pub fn how_to_go_back(
-    record: &Record,
-    replaced: &[ReplacedImage<'_>],
-    settings: &Settings,
-) -> String {
-    let mut commands = commands_to_return(replaced, settings);
-    if commands.is_empty() {
-        return how_to_go_back_by_upgrade(record, replaced, settings);
+pub fn way_back(record: &Record, replaced: &[ReplacedImage<'_>]) -> Way {
+    let first = return_images(replaced);
+    if first.is_empty() {
+        return way_back_by_upgrade(record, replaced);
     }
-
-    commands.push(helm_rollback(record, settings));
-    format!("to go back, run `{}`", commands.join(" && "))
+    Way::Rollback(RollbackWay::RollBack { first, to: record.into() })
 }
 
-/// Like [`how_to_go_back`], where Helm would have to create a container without an image.
-pub fn how_to_go_back_by_upgrade(
-    record: &Record,
-    replaced: &[ReplacedImage<'_>],
-    settings: &Settings,
-) -> String {
-    let commands = commands_to_return(replaced, settings).join(" && ");
-    let first = if commands.is_empty() { String::new() } else { format!("run `{commands}`, and ") };
-    let revision = describe_revision(record, settings);
-    // The old values alone may lower the chart's tag from the running one, which `belay` refuses.
-    let versions = if settings.is_any_followed {
-        let command = save_versions(&record.name, &record.namespace, settings);
-        format!(", followed by the file from `{command}`")
-    } else {
-        String::new()
-    };
-    format!(
-        "to go back, do not use `helm rollback`: {first}upgrade with belay to {revision}{versions}"
-    )
+/// Like [`way_back`], where Helm would have to create a container without an image.
+pub fn way_back_by_upgrade(record: &Record, replaced: &[ReplacedImage<'_>]) -> Way {
+    Way::Rollback(RollbackWay::Upgrade { first: return_images(replaced), to: record.into() })
 }
 
-/// The commands that bring the earlier images back.
-fn commands_to_return(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Vec<String> {
-    let mut commands = Vec::new();
+fn return_images(replaced: &[ReplacedImage<'_>]) -> Vec<ImageReturn> {
+    let mut returns = Vec::new();
     let mut rolled_back = BTreeSet::new();
     for image in replaced {
-        let namespace = image.question.namespace;
         let rollback = image.rollback();
         // One rollback covers all containers of a target, and all members of a group.
-        let covered = (namespace, image.group.ok_or(&image.target));
+        let covered = (image.question.namespace, image.group.ok_or(&image.target));
         if rollback.is_some() && !rolled_back.insert(covered) {
             continue;
         }
-        let Some(arguments) = rollback.or_else(|| image.set_image()) else { continue };
-        commands
-            .push(settings.cluster_flags.kubectl(format!("{arguments} -n {}", quote(namespace))));
+        returns.extend(rollback.or_else(|| image.set_image().map(ImageReturn::ByHand)));
     }
-    commands
+    returns
 }
 
-/// Says who restores the lent images that accepted ones replace, if Helm undoes the upgrade. The
-/// command writes as Helm, so that the operator does not take it for a person's choice.
-pub fn how_to_restore(replaced: &[ReplacedImage<'_>], settings: &Settings) -> Option<String> {
+/// Says who restores the lent images that accepted ones replace, if Helm undoes the upgrade.
+pub fn report_restoration(replaced: &[ReplacedImage<'_>]) -> Option<Problem> {
     if replaced.is_empty() {
         return None;
     }
 
-    let commands = replaced.iter().filter_map(|image| {
-        let namespace = quote(image.question.namespace);
-        let arguments = format!("{} --field-manager={BORROWER} -n {namespace}", image.set_image()?);
-        Some(settings.cluster_flags.kubectl(arguments))
-    });
-    Some(format!(
-        "if Helm undoes this upgrade, Belay's operator restores the version that runs now. If the \
-         operator is down, or its writeNamespaces leaves this namespace out, then run `{}`. \
-         If a Deployment's progress deadline comes before Helm's --timeout, Helm \
-         may report that its rollback has failed although the version returns. Do not roll back \
-         again in that case. A shorter --timeout avoids that error",
-        commands.collect::<Vec<_>>().join(" && ")
-    ))
-}
-
-/// Says how to remove workloads that Helm leaves in place although the chart has dropped them.
-pub fn how_to_delete(workloads: &[RemovedWorkload], way_back: &str, settings: &Settings) -> String {
-    format!(
-        "Helm keeps a workload that has helm.sh/resource-policy=keep. To remove it, run `{}` as \
-         soon as the upgrade has succeeded. Until then it goes on running, without the ConfigMaps \
-         that Helm removes. Afterwards, {way_back}",
-        commands_to_delete(workloads, settings)
-    )
-}
-
-fn commands_to_delete(workloads: &[RemovedWorkload], settings: &Settings) -> String {
-    let commands = workloads.iter().map(|RemovedWorkload { resource, namespace }| {
-        let arguments = format!("delete {} -n {}", quote(resource), quote(namespace));
-        settings.cluster_flags.kubectl(arguments)
-    });
-    commands.collect::<Vec<_>>().join(" && ")
-}
-
-fn describe_revision(record: &Record, settings: &Settings) -> String {
-    format!(
-        "the chart {} and the values from `helm get values {} -n {} --revision {} -o yaml{}`",
-        record.chart_and_version(),
-        quote(&record.name),
-        quote(&record.namespace),
-        record.revision,
-        settings.cluster_flags.for_helm(),
-    )
-}
-
-/// Says how to return to a revision that has an older image than the one that the operator owns.
-pub fn how_to_undo_despite_conflict(record: &Record, settings: &Settings) -> String {
-    format!(
-        "if you need to undo this upgrade, run `{}`. Without that flag, the older image in revision \
-         {} conflicts with the running one",
-        helm_rollback(record, settings),
-        record.revision,
-    )
-}
-
-pub(super) fn helm_rollback(record: &Record, settings: &Settings) -> String {
-    let Record { name, revision, namespace, .. } = record;
-    let arguments = format!("rollback {} {revision} -n {}", quote(name), quote(namespace));
-    format!("{} --force-conflicts", settings.cluster_flags.helm(arguments))
+    let images = replaced.iter().filter_map(ReplacedImage::set_image).collect();
+    let way = Way::Rollback(RollbackWay::RestoreByHand { images });
+    Some(Problem::of_run(Harm::Rollback(RollbackHarm::OperatorRestores), vec![way]))
 }
 
 #[cfg(test)]

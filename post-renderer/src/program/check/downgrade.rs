@@ -10,7 +10,7 @@ use belay_render_rules::{
     history::PreviousObject,
     jobs,
     kept::Following,
-    problem::Problem,
+    problem::{Harm, Problem, RunHarm, Way},
     refusal::{Downgrade, PassedImage, Standing},
     replicas::ApiKind,
 };
@@ -38,7 +38,7 @@ pub(super) fn find_older_images(
     let pods = decisions.pods.iter().filter(|pod| !pod.workload.scanned.is_hook && !pod.catches_up);
     let refusals = pods.filter_map(|pod| {
         pod.containers()
-            .filter(|(_, verdict)| matches!(verdict.decision, ImageDecision::Pass { .. }))
+            .filter(|(_, verdict)| verdict.decision == ImageDecision::Pass)
             .filter(|(_, verdict)| !verdict.is_accepted)
             .filter_map(|(container, _)| passed_image(run, related, pod, container))
             .find_map(|image| image.refuse_older(&run.settings))
@@ -130,14 +130,15 @@ pub(super) fn find_renamed(
                     .extend(created.iter().find_map(|pod| compare(run, pod, stored, &live.value)));
             }
             Ok(_) => {}
-            Err(why) => report.hint([describe_failed_read(&why)]),
+            Err(why) => report_failed_read(run, &why, report),
         }
     }
     refusals
 }
 
-fn describe_failed_read(why: &FetchError) -> String {
-    format!("whether a renamed workload goes back to an older version is unknown: {why}")
+fn report_failed_read(run: &Run<'_>, why: &FetchError, report: &mut Report) {
+    let problem = Problem::of_run(Harm::Run(RunHarm::UnknownRename), vec![Way::correct(why)]);
+    report.add_problems([problem], run.wording());
 }
 
 /// A pipe has no list of its earlier objects. So the workload from before a rename is one that this
@@ -166,7 +167,7 @@ fn find_renamed_in_pipe(
             Ok(dropped) => {
                 refusals.extend(dropped.iter().find_map(|live| compare_files(run, pod, live)));
             }
-            Err(why) => report.hint([describe_failed_read(why)]),
+            Err(why) => report_failed_read(run, why, report),
         }
     }
     refusals

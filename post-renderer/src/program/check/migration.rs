@@ -72,7 +72,7 @@ fn check_new_versions(
     for (pod, target) in decisions.pods.iter().zip(&targets) {
         let workload = pod.workload;
         for (container, verdict) in pod.containers() {
-            let is_passed = matches!(verdict.decision, ImageDecision::Pass { .. });
+            let is_passed = verdict.decision == ImageDecision::Pass;
             let running = workload
                 .live_image(container)
                 .or_else(|| workload.image_before_rename(container, &pod.order));

@@ -13,7 +13,7 @@ mod stale;
 mod validate;
 
 pub(super) use self::{
-    rollback::{AvoidedFailure, describe_deletion_of_all},
+    rollback::{AvoidedFailure, find_loss_of_all},
     validate::give_up_invalid_values,
 };
 use crate::{
@@ -40,7 +40,10 @@ pub(super) fn check_output(
 
     let avoided =
         rollback::RollbackCheck { run, reader, related, decisions }.check(output, report)?;
-    report.warn(record_size::find_warning(run.observed, &decisions.fields, output));
+    report.add_problems(
+        record_size::find_warning(run.observed, &decisions.fields, output),
+        run.wording(),
+    );
     if let Some(chart) = chart {
         review::review_chart(run, related, decisions, chart, report);
     }

@@ -1,7 +1,10 @@
 //! Warns if the values that are kept make Helm's record of the revision too large to store.
 
 use belay_connect::helm_record::{MAX_STORED_BYTES, stored_size};
-use belay_render_rules::FieldDecision;
+use belay_render_rules::{
+    FieldDecision,
+    problem::{FieldHarm, FieldWay, Harm, Problem, Way},
+};
 
 use crate::program::{decide::DecidedField, read::Observed};
 
@@ -15,7 +18,7 @@ pub(super) fn find_warning(
     observed: &Observed,
     fields: &[DecidedField],
     output: &[u8],
-) -> Option<String> {
+) -> Option<Problem> {
     let preserved = fields.iter().filter(|field| field.verdict.decision == FieldDecision::Preserve);
     if preserved.clone().map(growth).sum::<usize>() < MIN_GROWTH_BYTES {
         return None;
@@ -34,17 +37,11 @@ pub(super) fn find_warning(
         return None;
     }
 
-    let largest = &preserved.max_by_key(|field| growth(field))?.line;
-    Some(format!(
-        "Helm may fail to store this revision: with the live values that belay keeps, its record \
-         takes about {} KiB, and the limit is 1024. The largest is {} of {} {}/{}. Take that field \
-         out of the chart, or leave its owner out with --keep-owner",
-        size / 1024,
-        largest.path,
-        largest.kind,
-        largest.namespace,
-        largest.name,
-    ))
+    let largest = preserved.max_by_key(|field| growth(field))?;
+    let harm =
+        FieldHarm::RecordTooLarge { path: largest.verdict.path.clone(), kibibytes: size / 1024 };
+    let ways = vec![Way::Field(FieldWay::TakeOutOfChart), Way::Field(FieldWay::NarrowOwners)];
+    Some(Problem::new(largest.object_name(), Harm::Field(harm), ways).harmful())
 }
 
 /// How many more bytes the live value takes than the chart's.

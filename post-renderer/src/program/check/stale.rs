@@ -5,8 +5,8 @@ use belay_render_rules::{
     ObjectName,
     handover::HandedPart,
     history::PreviousObject,
+    problem::{Harm, Problem, RollbackHarm},
     replicas,
-    rollback::{StaleCount, StaleField},
 };
 use belay_workload::WorkloadKind;
 
@@ -23,7 +23,7 @@ pub(super) fn find_counts(
     run: &Run<'_>,
     decisions: &Decisions<'_>,
     revision: &[PreviousObject<'_>],
-) -> Vec<StaleCount> {
+) -> Vec<Problem> {
     let workloads = run.non_hook_workloads();
     workloads.filter_map(|workload| find_count(run, decisions, revision, workload)).collect()
 }
@@ -33,10 +33,11 @@ fn find_count(
     decisions: &Decisions<'_>,
     revision: &[PreviousObject<'_>],
     workload: &Workload<'_>,
-) -> Option<StaleCount> {
+) -> Option<Problem> {
     let kind = workload.scanned.kind.as_str();
     let object = ObjectName { kind, namespace: workload.namespace, name: workload.name() };
-    let stored = find_object(run, revision, object)?.stored(&replicas::path()).as_i64()?;
+    let previous = find_object(run, revision, object)?;
+    let stored = previous.stored(&replicas::path()).as_i64()?;
     let count = workload.live()?.replicas(workload.scanned.replicas.as_deref())?;
 
     let is_kept = kept_fields(decisions, object).contains(&&replicas::path());
@@ -46,7 +47,10 @@ fn find_count(
     if is_freed || !count.conflicts_with(stored, is_kept, &run.settings) {
         return None;
     }
-    Some(StaleCount { workload: workload.to_string(), live: count.live, stored })
+
+    let revision = previous.record().revision;
+    let harm = Harm::Rollback(RollbackHarm::StaleCount { revision, stored, live: count.live });
+    Some(Problem::new(object, harm, Vec::new()).in_group(workload.group()))
 }
 
 /// Compares the other fields that controllers own with those in `revision`.
@@ -55,8 +59,8 @@ pub(super) fn find_fields(
     related: &RelatedObjects<'_>,
     decisions: &Decisions<'_>,
     revision: &[PreviousObject<'_>],
-) -> Vec<StaleField> {
-    let mut fields = Vec::new();
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
     for SharedObject { comparison, .. } in &related.shared {
         // A live object lacks a namespace only if its kind is cluster-scoped.
         let ObjectRef { api_version, kind, namespace, name } =
@@ -69,10 +73,13 @@ pub(super) fn find_fields(
         if WorkloadKind::from_type_meta(api_version, kind).is_some() {
             paths.remove(&replicas::path());
         }
-        fields
-            .extend(paths.into_iter().map(|path| StaleField { object: object.to_string(), path }));
+        if !paths.is_empty() {
+            let revision = previous.record().revision;
+            let harm = RollbackHarm::StaleFields { revision, paths: Vec::from_iter(paths) };
+            problems.push(Problem::new(object, Harm::Rollback(harm), Vec::new()));
+        }
     }
-    fields
+    problems
 }
 
 fn kept_fields<'d>(decisions: &'d Decisions<'_>, object: ObjectName<'_>) -> Vec<&'d FieldPath> {

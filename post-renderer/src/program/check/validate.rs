@@ -4,6 +4,7 @@
 //! exceed the chart's new limit. Plain Helm would succeed there, so such a value is given up.
 
 use belay_ownership::FieldPath;
+use belay_render_rules::FieldVerdict;
 
 use crate::{
     cluster::{Cluster, concurrently},
@@ -27,7 +28,7 @@ pub(crate) fn give_up_invalid_values(
 
     let refused: Vec<_> = results.into_iter().flat_map(Option::unwrap_or_default).collect();
     for field in fields.iter_mut().filter(|field| refused.contains(&field.location)) {
-        field.change(|verdict| verdict.into_refused(run.settings.applier));
+        field.change(FieldVerdict::into_refused);
     }
 }
 

@@ -23,6 +23,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
     let piped: BTreeMap<_, _> =
         piped.iter().map(|(workload, value)| (&workload.key, value)).collect();
 
+    let mut problems = Vec::new();
     for workload in run.non_hook_workloads() {
         let scanned = workload.scanned;
         let mut annotations = Map::new();
@@ -35,12 +36,8 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             // although the chart has dropped it, and the user needs no hint.
             let survives = setting.effect() == Some(Effect::Removes)
                 && run.settings.apply == ApplyMode::ServerSide;
-            if !survives {
-                report.hint(
-                    setting
-                        .describe(&name, run.settings.applier)
-                        .map(|text| format!("{workload}: {text}")),
-                );
+            if !survives && let Some(problem) = setting.problem(workload.object_name()) {
+                problems.push(problem.in_group(workload.group()));
             }
             if setting.effect() == Some(Effect::Keeps) {
                 let path = workload.annotation_path(setting.key);
@@ -70,6 +67,7 @@ pub(super) fn decide<'a>(run: &'a Run<'a>, decisions: &mut Decisions<'a>, report
             decisions.annotations.push(WorkloadAnnotations { workload, required, optional });
         }
     }
+    report.add_problems(problems, run.wording());
 }
 
 /// Returns the upgrade mark to put into the manifest. Usually `belay` patches the mark onto the

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 use belay_render_rules::{
-    FieldDecision, FieldVerdict, ObjectName, Settings,
+    FieldDecision, FieldVerdict, ObjectName,
     hooks::is_hook,
     is_secret,
     jobs::{self, HookOrJob},
     kept::KeptImage,
     kept_index::KeptIndex,
+    problem::{Harm, Problem, RunHarm, Way},
     replicas,
 };
 use memchr::memmem::Finder;
@@ -106,14 +107,6 @@ impl DecidedField {
     /// Whether the manifest must change.
     pub(crate) fn is_edit(&self) -> bool {
         self.verdict.decision == FieldDecision::Strip || self.keeps_another_value()
-    }
-
-    pub(super) fn hint(&self) -> Option<String> {
-        Some(format!("{} {}", self.object_name(), self.verdict.hint.as_ref()?))
-    }
-
-    pub(super) fn warnings(&self, settings: &Settings) -> Vec<String> {
-        self.verdict.format_warnings(self.object_name(), settings)
     }
 }
 
@@ -214,8 +207,11 @@ fn decide_jobs(
     });
     // If no workload keeps its live image, the chart's images are the right ones anyway.
     if !kept.is_empty() {
-        let source = run.settings.applier.source();
-        report.warn(unreadable.iter().map(|why| format!("{why}; its images are the {source}'s")));
+        let harm = Harm::Run(RunHarm::UnreadableJob);
+        let problems = unreadable
+            .iter()
+            .map(|why| Problem::of_run(harm.clone(), vec![Way::correct(why)]).harmful());
+        report.add_problems(problems, run.wording());
     }
 
     let kept = &KeptIndex::new(kept);
@@ -236,7 +232,6 @@ fn decide_jobs(
             revisions: &revisions,
             kept,
             may_be_deleted,
-            applier: run.settings.applier,
         };
         if !hook_or_job.needs_decision() {
             continue;

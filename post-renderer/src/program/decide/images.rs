@@ -12,7 +12,7 @@ use belay_render_rules::{
     chart_value::ChartValue,
     kept::{self, Following, KeptImage},
     kept_index::KeptIndex,
-    problem::Problem,
+    problem::{Harm, Problem, RollbackHarm, RollbackWay, Way},
     recreated,
 };
 use belay_workload::order::Order;
@@ -30,10 +30,6 @@ use crate::{
     report::Report,
     scan::Container,
 };
-
-const PRESERVING_HINT: &str = "belay goes on writing running images into Helm's revisions, \
-    because the deployed one has them. So undoing the upgrade after an update starts the older \
-    image for a moment. To end that, upgrade once with `--post-renderer-args=--mode=strip`";
 
 /// A value for each group, by its namespace and name.
 type ByGroup<'a, T> = BTreeMap<(&'a str, &'a str), T>;
@@ -61,9 +57,14 @@ impl<'a> PodVerdicts<'a> {
         self.workload.scanned.containers.iter().zip(&mut self.verdicts)
     }
 
-    pub(super) fn refusals(&self) -> impl Iterator<Item = Problem> {
-        let refusals = self.verdicts.iter().filter_map(|verdict| verdict.refusal.clone());
-        refusals.map(|refusal| refusal.in_group(self.workload.group()))
+    pub(super) fn failures(&self) -> impl Iterator<Item = Problem> {
+        let failures = self.verdicts.iter().filter_map(|verdict| verdict.failure.clone());
+        failures.map(|failure| failure.in_group(self.workload.group()))
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Problem> {
+        let warnings = self.verdicts.iter().flat_map(|verdict| verdict.warnings.clone());
+        warnings.map(|warning| warning.in_group(self.workload.group()))
     }
 
     /// If the workload is recreated, returns the image that it ran before.
@@ -107,7 +108,7 @@ pub(super) fn decide<'a>(
                 is_recreated: false,
                 catches_up: false,
             };
-            restore_deleted_version(run, related, &failed, &mut pod, report);
+            restore_deleted_version(run, related, &failed, &mut pod);
             pods.push(pod);
         }
     }
@@ -161,7 +162,9 @@ fn go_on_preserving(run: &Run<'_>, pods: &mut [PodVerdicts<'_>], report: &mut Re
                 *verdict = ImageVerdict { warnings: mem::take(&mut verdict.warnings), ..preserved };
 
                 if run.context.is_deploying() && run.context.may_roll_back_on_failure() {
-                    report.hint([PRESERVING_HINT.to_owned()]);
+                    let harm = Harm::Rollback(RollbackHarm::StillPreserving);
+                    let ways = vec![Way::Rollback(RollbackWay::StripOnce)];
+                    report.add_problems([Problem::of_run(harm, ways)], run.wording());
                 }
             }
         }
@@ -190,7 +193,6 @@ fn restore_deleted_version(
     related: &RelatedObjects<'_>,
     failed: &ByGroup<'_, BTreeSet<&str>>,
     pod: &mut PodVerdicts<'_>,
-    report: &mut Report,
 ) {
     let workload = pod.workload;
     if !workload.is_missing() {
@@ -221,13 +223,6 @@ fn restore_deleted_version(
                 &run.context.cli.annotation_prefix,
             )
         {
-            report.hint(restored.decision.image().map(|image| {
-                format!(
-                    "{workload} is created with {image}, which ran before it was deleted. The \
-                     {}'s older version may not understand the data that it has written",
-                    run.settings.applier.source()
-                )
-            }));
             *verdict = restored;
             pod.is_recreated = true;
         }
@@ -256,7 +251,9 @@ fn join_group(pod: &mut PodVerdicts<'_>, kept: &KeptIndex<'_>) {
         let is_new =
             is_new || (!is_followed_now(container) && workload.live_image(container).is_some());
 
-        if verdict.decision == ImageDecision::PASS
+        if verdict.decision == ImageDecision::Pass
+            && verdict.warnings.is_empty()
+            && !verdict.is_accepted
             && let Some(member_verdict) =
                 kept::decide_group_member(&workload.question(container), is_new, to_copy)
         {
@@ -323,7 +320,7 @@ fn align_containers(pod: &mut PodVerdicts<'_>) {
         .collect();
 
     for (container, verdict) in pod.containers_mut() {
-        if !matches!(verdict.decision, ImageDecision::Pass { .. }) || verdict.is_accepted {
+        if verdict.decision != ImageDecision::Pass || verdict.is_accepted {
             continue;
         }
         let same = kept.iter().find(|(chart, _)| container.image.as_deref() == Some(chart));

@@ -21,8 +21,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_api::annotations::Checked;
 use belay_render_rules::{
-    FieldDecision, FieldVerdict, ImageDecision, ObjectName, chart::Workloads,
-    chart_value::ChartValue, kept::KeptImage, message::Message, problem::merge,
+    FieldDecision, FieldVerdict, ImageDecision, ObjectName,
+    chart::Workloads,
+    chart_value::ChartValue,
+    kept::KeptImage,
+    problem::{Harm, Problem, merge},
 };
 use serde_json::{Map, Value};
 
@@ -118,8 +121,10 @@ impl<'a> Decisions<'a> {
                 field.change(FieldVerdict::without_live_value);
             }
         }
-        report.warn(self.fields.iter().flat_map(|field| field.warnings(&run.settings)));
-        report.hint(self.fields.iter().filter_map(DecidedField::hint));
+        report.add_problems(
+            self.field_problems(|decision| decision != FieldDecision::Fail),
+            run.wording(),
+        );
 
         // A Job's image has a warning of its own, and must not count among the kept images. So the
         // verdicts about Jobs, which alone name a container, are merged only after those are
@@ -187,52 +192,30 @@ impl<'a> Decisions<'a> {
             || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Fail)
     }
 
-    fn to_error(&self, run: &Run<'_>) -> RunError {
-        let refusals = merge(self.pods.iter().flat_map(PodVerdicts::refusals));
-        let refusals = refusals.iter().map(|refusal| run.wording().to_message(refusal));
-
-        let errors = self.describe_errors();
-        if errors.is_empty() {
-            return RunError::Refused(refusals.collect());
+    /// The problems of the fields with a selected decision.
+    fn field_problems(&self, is_selected: fn(FieldDecision) -> bool) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for field in self.fields.iter().filter(|field| is_selected(field.verdict.decision)) {
+            let object = field.object_name();
+            let group = self.pod_of(object).and_then(|pod| pod.workload.group());
+            let own = field.verdict.problems(object).into_iter();
+            problems.extend(own.map(|problem| problem.in_group(group)));
         }
-        RunError::Verdicts(errors.into_iter().map(Message::new).chain(refusals).collect())
+        problems
     }
 
-    /// Describes the verdicts that fail and are no refusals. Containers that fail for the same
-    /// cause share one line.
-    fn describe_errors(&self) -> Vec<String> {
-        struct Failure<'v> {
-            cause: &'v str,
-            container: String,
-            /// How many more containers fail for this cause.
-            others: usize,
+    fn to_error(&self, run: &Run<'_>) -> RunError {
+        let of_images = self.pods.iter().flat_map(PodVerdicts::failures);
+        let of_fields = self.field_problems(|decision| decision == FieldDecision::Fail);
+        let problems = merge(of_images.chain(of_fields));
+
+        let messages = problems.iter().map(|problem| run.wording().to_message(problem)).collect();
+        let is_error = |problem: &Problem| matches!(problem.harm, Harm::Image(_) | Harm::Field(_));
+        if problems.iter().any(is_error) {
+            RunError::Verdicts(messages)
+        } else {
+            RunError::Refused(messages)
         }
-
-        let mut failures: Vec<Failure<'_>> = Vec::new();
-        for pod in &self.pods {
-            for (container, verdict) in
-                pod.containers().filter(|(_, verdict)| verdict.refusal.is_none())
-            {
-                let ImageDecision::Fail { reason } = &verdict.decision else { continue };
-                if let Some(failure) = failures.iter_mut().find(|failure| failure.cause == reason) {
-                    failure.others += 1;
-                    continue;
-                }
-
-                let name = container.name.as_deref().unwrap_or_default();
-                let container = format!("{} {name}", pod.workload);
-                failures.push(Failure { cause: reason, container, others: 0 });
-            }
-        }
-
-        let images = failures.iter().map(|Failure { cause, container, others }| match others {
-            0 => format!("{container}: {cause}"),
-            1 => format!("{container} and 1 more container: {cause}"),
-            count => format!("{container} and {count} more containers: {cause}"),
-        });
-        let fields =
-            self.fields.iter().filter(|field| field.verdict.decision == FieldDecision::Fail);
-        images.chain(fields.map(|field| field.line.sentence.clone())).collect()
     }
 }
 
@@ -252,8 +235,9 @@ fn merge_into_pods(field: &DecidedField, pods: &mut [PodVerdicts<'_>]) -> bool {
         .find_map(|pod| pod.verdict_at(&field.location));
     let Some(verdict) = verdict else { return false };
 
-    if matches!(verdict.decision, ImageDecision::Pass { .. }) {
+    if verdict.decision == ImageDecision::Pass {
         verdict.sentence.clone_from(&field.line.sentence);
+        verdict.warnings.clear();
         verdict.decision = match field.verdict.decision {
             FieldDecision::Strip => ImageDecision::Strip { image: image.to_owned() },
             _ => ImageDecision::Preserve { image: image.to_owned() },

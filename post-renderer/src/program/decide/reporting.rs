@@ -1,15 +1,19 @@
 //! Puts the decisions into the report, with the warnings that concern the whole run.
 
-use belay_render_rules::{Applier, ApplyMode, ImageDecision, Settings, rollback::stripped_fields};
+use belay_render_rules::{
+    ApplyMode, Settings,
+    problem::{Harm, Problem, RollbackHarm, RollbackWay, RunHarm, RunWay, Way},
+    rollback::stripped_fields,
+};
 
-use super::Decisions;
+use super::{Decisions, PodVerdicts};
 use crate::{
     helm::ParseProblem,
     program::{
         cli::Fields,
         read::{DetectedApply, NamedRisk, Run},
     },
-    report::{Advice, Fact, Line, Report},
+    report::{Fact, Line, Report},
 };
 
 impl Decisions<'_> {
@@ -18,6 +22,7 @@ impl Decisions<'_> {
         self.report_hooks(run, report);
         self.report_verdicts(run, report);
         warn_about_options(run, report);
+        warn_about_place(run, report);
     }
 
     /// Reports how Helm applies.
@@ -43,45 +48,31 @@ impl Decisions<'_> {
             ));
         }
         if let Some(hook) = &run.hooks.harmless {
-            report.hint(describe_possible_deletion(run, hook));
+            report.add_problems(find_possible_deletion(run, hook), run.wording());
             if self.strips() {
                 report.notes.push(format!(
-                    "{hook} counts as harmless. If it does delete a workload, give belay \
-                     --mode=preserve"
+                    "belay strips fields, because it assumes that {hook} deletes no workload. If \
+                     that is wrong, give belay --mode=preserve"
                 ));
             }
         }
         if let Some(NamedRisk { hook, .. }) = &run.hooks.before_rollback
             && self.strips()
         {
-            let sentence = format!(
-                "{hook} runs before a rollback to this revision, which lacks the fields that belay \
-                 strips. If that hook deletes their object, the rollback cannot create it again: \
-                 then give belay --mode=preserve"
-            );
-            report.advise(Advice { is_harmful: run.context.may_roll_back_on_failure(), sentence });
+            let harm = Harm::Rollback(RollbackHarm::EarlyHook { hook: hook.clone() });
+            let problem = Problem::of_run(harm, vec![preserve_for(hook)]);
+            let is_harmful = run.context.may_roll_back_on_failure();
+            report.add_problems([Problem { is_harmful, ..problem }], run.wording());
         }
     }
 
     fn report_verdicts(&self, run: &Run<'_>, report: &mut Report) {
         report.fields.extend(self.fields.iter().map(|field| field.line.clone()));
+        report.add_problems(self.pods.iter().flat_map(PodVerdicts::warnings), run.wording());
+
         for pod in &self.pods {
             let workload = pod.workload;
             for (container, verdict) in pod.containers() {
-                report.warn(verdict.warnings.iter().map(|note| format!("{workload}: {note}")));
-                // There is no warning for an accepted image, because the user has asked for it and
-                // `--strict` must not refuse it.
-                if let ImageDecision::Pass { warning: Some(warning) } = &verdict.decision
-                    && !verdict.is_accepted
-                {
-                    let sentence = match run.settings.applier {
-                        Applier::Helm => verdict.sentence.clone(),
-                        Applier::Kubectl => {
-                            format!("{workload}: {}: {warning}", container.full_name())
-                        }
-                    };
-                    report.problems.warnings.push(sentence.into());
-                }
                 report.decisions.push(Line {
                     decision: (&verdict.decision).into(),
                     kind: workload.scanned.kind.to_string(),
@@ -99,61 +90,67 @@ impl Decisions<'_> {
 }
 
 /// Names the hook if a failed upgrade has left a workload missing, because that is what happens if
-/// a hook that counts as harmless deletes it.
-fn describe_possible_deletion(run: &Run<'_>, hook: &str) -> Option<String> {
+/// a hook deletes it against `belay`'s assumption.
+fn find_possible_deletion(run: &Run<'_>, hook: &str) -> Option<Problem> {
     let missing = run.non_hook_workloads().find(|workload| {
         workload.is_missing()
             && workload.revisions.last().is_some_and(|newest| {
                 newest.record().has_failed() && !stripped_fields(*newest).is_empty()
             })
     })?;
-    Some(format!(
-        "{missing} is gone after a failed upgrade, and is created again. If {hook} has deleted it, \
-         give belay --mode=preserve in every upgrade, or that will happen again"
-    ))
+    let harm = Harm::Rollback(RollbackHarm::DeletedByHook);
+    Some(Problem::new(missing.object_name(), harm, vec![preserve_for(hook)]))
+}
+
+fn preserve_for(hook: &str) -> Way {
+    Way::Rollback(RollbackWay::PreserveForHook { hook: hook.to_owned() })
 }
 
 /// Warns of options and command lines that may not do what their user thinks.
 fn warn_about_options(run: &Run<'_>, report: &mut Report) {
     let Run { context, observed, settings, .. } = run;
+    let mut warn = |harm, way: Option<RunWay>| {
+        let problem = Problem::of_run(Harm::Run(harm), Vec::from_iter(way.map(Way::Run)));
+        report.add_problems([problem.harmful()], run.wording());
+    };
+
     let has_read_objects = observed.apply.is_some();
     if !context.cli.keeps(Fields::All) && has_read_objects {
         if settings.keep_owners != Settings::default().keep_owners {
-            report.warn(["--keep-owner has no effect without --fields all".to_owned()]);
+            warn(RunHarm::IdleOption { option: "--keep-owner" }, None);
         } else if !settings.keep_fields.is_empty() {
-            report.warn(["--keep-field has no effect without --fields all".to_owned()]);
+            warn(RunHarm::IdleOption { option: "--keep-field" }, None);
         }
     }
 
-    if let Some(helm) = context.parent.helm() {
-        report.warn(helm.accidental_flags.iter().map(|flag| {
-            format!(
-                "Helm takes --{flag} out of another argument of its command line; write that \
-                 argument with `=`, as in --post-renderer-args=-n"
-            )
-        }));
-        if has_read_objects {
-            report.warn(helm.problem.map(ParseProblem::explain));
-        }
-    } else if let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing())
-        && context.cli.live.is_none()
-    {
-        // With `--live` there is no such doubt, because the workloads come from a file.
-        let warning = match settings.applier {
-            Applier::Helm => format!(
-                "{missing} was not found, and no Helm is visible to confirm the place; unless \
-                 this is a first install, this may be the wrong namespace or cluster"
-            ),
-            Applier::Kubectl => format!(
-                "{missing} was not found; unless this is its first apply, this may be the wrong \
-                 namespace or cluster"
-            ),
-        };
-        // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
-        if context.cli.strict && context.parent.embeds_helm() {
-            report.notes.push(warning);
-        } else {
-            report.warn([warning]);
-        }
+    let Some(helm) = context.parent.helm() else { return };
+    for &flag in &helm.accidental_flags {
+        warn(RunHarm::AccidentalFlag { flag }, Some(RunWay::JoinArgument));
+    }
+    if has_read_objects && let Some(problem) = helm.problem {
+        let is_unknown_flag = matches!(problem, ParseProblem::UnknownFlag { .. });
+        let harm = RunHarm::UnclearCommandLine { why: problem.to_string() };
+        warn(harm, is_unknown_flag.then_some(RunWay::JoinUnknownFlag));
+    }
+}
+
+/// Warns of a missing workload if no Helm confirms that `belay` looks in the right place.
+fn warn_about_place(run: &Run<'_>, report: &mut Report) {
+    let context = run.context;
+    // With `--live` there is no such doubt, because the workloads come from a file.
+    if context.parent.helm().is_some() || context.cli.live.is_some() {
+        return;
+    }
+    let Some(missing) = run.non_hook_workloads().find(|workload| workload.is_missing()) else {
+        return;
+    };
+
+    let ways = vec![Way::Run(RunWay::CorrectPlace)];
+    let problem = Problem::new(missing.object_name(), Harm::Run(RunHarm::NotFound), ways);
+    // A program that embeds Helm is never visible, so `--strict` would refuse all its installs.
+    if context.cli.strict && context.parent.embeds_helm() {
+        report.add_note(&problem, run.wording());
+    } else {
+        report.add_problems([problem.harmful()], run.wording());
     }
 }

@@ -6,7 +6,12 @@
 
 use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_render_rules::{
-    ApplyMode, Owner, by_hand::Effect, handover::HandedPart, loan::LentImage, replicas,
+    ApplyMode, Owner,
+    by_hand::Effect,
+    handover::HandedPart,
+    loan::LentImage,
+    problem::{Harm, ImageHarm, ImageWay, Problem, Way},
+    replicas,
 };
 use belay_workload::{ContainerName, stored::helm_upgrade::UpgradeMark};
 use serde_json::json;
@@ -94,7 +99,7 @@ fn parts_for_helm(
         let owners = live.container_owners(name);
         if !owners.is_empty() && owners.iter().all(is_operator) {
             // Helm no longer owns the container, so no handover would make Helm remove it.
-            report.hint(leftover_hint(run, workload, name));
+            report.add_problems([report_leftover(workload, name)], run.wording());
         } else if owners.iter().any(|owner| settings.is_helm_manager(&owner.manager))
             && (owners.iter().any(is_operator) || workload.followed_now.contains(name))
         {
@@ -159,17 +164,14 @@ fn must_free_replicas(
 
 /// Says how to remove a container that Helm no longer knows. An earlier upgrade has dropped it from
 /// the chart without handing it over to Helm.
-fn leftover_hint(
-    run: &Run<'_>,
-    workload: &Workload<'_>,
-    container: &ContainerName,
-) -> Option<String> {
+fn report_leftover(workload: &Workload<'_>, container: &ContainerName) -> Problem {
     let pod = json!({ container.list_field(): [{ "name": container.name, "$patch": "delete" }] });
-    let patch = workload.scanned.kind.with_pod_spec(pod);
-    let command = workload.key.as_ref()?.patch_command("strategic", &patch, &run.settings);
-    Some(format!(
-        "{workload}: the container {container} is not in the {}, and only the operator keeps it. \
-         To remove it, run `{command}`",
-        run.settings.applier.source()
-    ))
+    let way = ImageWay::RemoveContainer {
+        namespace: workload.namespace.to_owned(),
+        workload: workload.object_name().for_kubectl(),
+        patch: workload.scanned.kind.with_pod_spec(pod),
+    };
+
+    let harm = ImageHarm::LeftoverContainer { container: container.to_string() };
+    Problem::new(workload.object_name(), Harm::Image(harm), vec![Way::Image(way)])
 }

@@ -3,6 +3,10 @@
 use std::borrow::Cow;
 
 use belay_ownership::{Element, FieldPath};
+use belay_render_rules::{
+    message::Wording,
+    problem::{Harm, Problem, RunHarm, RunWay, Way},
+};
 use belay_workload::is_setting;
 use serde_json::{Map, Value};
 
@@ -48,6 +52,7 @@ pub(super) fn apply_with<'i>(
     mut edits: Vec<Edit>,
     annotations: &[WorkloadAnnotations<'_>],
     advice: &'static str,
+    wording: Wording<'_>,
     report: &mut Report,
 ) -> Result<Spliced<'i>, RunError> {
     let edits_of =
@@ -64,6 +69,7 @@ pub(super) fn apply_with<'i>(
     }
 
     edits.truncate(other_count);
+    let mut problems = Vec::new();
     for of_workload in annotations {
         let WorkloadAnnotations { workload, required, optional } = of_workload;
         let own_edits = edits_of(of_workload);
@@ -72,16 +78,15 @@ pub(super) fn apply_with<'i>(
             continue;
         }
 
-        let keys = optional.keys().map(String::as_str).collect::<Vec<_>>().join(" and ");
-        report.hint([format!(
-            "{workload}: belay cannot add {keys} to its annotations, so neither the operator nor the \
-             next run will know what this run has seen. Write its metadata without YAML anchors and \
-             aliases"
-        )]);
+        let harm = Harm::Run(RunHarm::NotAnnotated { keys: optional.keys().cloned().collect() });
+        let problem =
+            Problem::new(workload.object_name(), harm, vec![Way::Run(RunWay::AvoidAnchors)]);
+        problems.push(problem.in_group(workload.group()));
         if !required.is_empty() {
             edits.extend(build_edits(manifest, workload.scanned, required.clone()));
         }
     }
+    report.add_problems(problems, wording);
     apply_and_verify(manifest, &edits, advice)
 }
 

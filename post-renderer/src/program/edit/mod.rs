@@ -8,7 +8,10 @@ mod signature;
 
 use std::borrow::Cow;
 
-use belay_render_rules::{FieldDecision, ImageDecision};
+use belay_render_rules::{
+    FieldDecision, ImageDecision,
+    problem::{FieldHarm, FieldWay, Harm, Problem, Way},
+};
 
 use crate::{
     helm::Command,
@@ -18,7 +21,7 @@ use crate::{
         process::error::RunError,
         read::Run,
     },
-    report::{FieldLine, Report},
+    report::Report,
     scan::Manifest,
     splice::{self, Action, Edit, EditOutcome, Spliced},
     split, verify,
@@ -37,7 +40,14 @@ pub(super) fn apply<'i>(
 
     let advice =
         if decisions.fields.is_empty() { "" } else { "; --fields chooses which fields are edited" };
-    let spliced = annotations::apply_with(manifest, edits, &decisions.annotations, advice, report)?;
+    let spliced = annotations::apply_with(
+        manifest,
+        edits,
+        &decisions.annotations,
+        advice,
+        run.wording(),
+        report,
+    )?;
 
     // The outcomes are in the order of the edits: first the images, then the other fields.
     let mut outcomes = spliced.outcomes.iter().copied();
@@ -45,13 +55,12 @@ pub(super) fn apply<'i>(
         report.notes.extend(outcome_note(sentence, outcome));
     }
     for (field, outcome) in fields.into_iter().zip(outcomes) {
-        let FieldLine { path, name, namespace, sentence, .. } = &field.line;
-        report.notes.extend(outcome_note(sentence, outcome));
+        report.notes.extend(outcome_note(&field.line.sentence, outcome));
         if field.keeps_a_secret() && outcome != EditOutcome::Stripped && is_printed(run.context) {
-            report.warn([format!(
-                "the output has the live value of {path} of Secret {namespace}/{name}; keep it out \
-                 of logs"
-            )]);
+            let harm = Harm::Field(FieldHarm::SecretInOutput { path: field.verdict.path.clone() });
+            let ways = vec![Way::Field(FieldWay::KeepOutOfLogs)];
+            let problem = Problem::new(field.object_name(), harm, ways).harmful();
+            report.add_problems([problem], run.wording());
         }
     }
 
@@ -133,7 +142,7 @@ fn image_edits<'d>(decisions: &'d Decisions<'_>) -> ImageEdits<'d> {
             let action = match &verdict.decision {
                 ImageDecision::Preserve { image } => Action::Preserve(image.as_str().into()),
                 ImageDecision::Strip { image } => Action::Strip(image.as_str().into()),
-                ImageDecision::Pass { .. } | ImageDecision::Fail { .. } => continue,
+                ImageDecision::Pass | ImageDecision::Fail { .. } => continue,
             };
             let field = pod.workload.scanned.image_field(container);
             edits.push(Edit { field, action });

@@ -67,11 +67,11 @@ pub(crate) enum RunError {
     SeveralReleases(Vec<String>),
     #[error("read the owners of fields from {}: it has no managedFields", .0.display())]
     NoManagedFields(PathBuf),
-    #[error("{0}; {READS_ALL}")]
+    #[error("belay cannot read a document, and {READS_ALL}")]
     UnreadableDocument(String),
-    #[error("read the live {kind} {name}: {why}; {READS_ALL}")]
+    #[error("belay cannot read the live {kind} {name}, and {READS_ALL}")]
     UnreadableObject { kind: String, name: String, why: String },
-    #[error("read the replicas of {workload}: {cause}")]
+    #[error("{workload}: belay cannot read the replicas, and so could reset them")]
     UnreadableReplicas { workload: String, cause: FetchError },
 
     /// Has a message for each cause of a verdict that is to fail.
@@ -101,11 +101,11 @@ pub(crate) enum WriteError {
     #[error("{workload}: Helm has not begun, as belay could not write {name}: {cause}")]
     NotMarked { workload: String, name: String, cause: FetchError },
     /// An image could not be lent, which `--strict` does not tolerate.
-    #[error("--strict stops before Helm changes anything: {warning}")]
-    Strict { warning: String },
+    #[error("--strict stops before Helm changes anything")]
+    Strict(Message),
     #[error("{workload}: Helm could not undo this upgrade, as belay could not lend it the image")]
     NotLent { workload: String },
-    #[error("read {workload} again, so that {purpose}: {cause}")]
+    #[error("belay cannot read {workload} again, so that {purpose}")]
     Read { workload: String, purpose: String, cause: FetchError },
     #[error("edit the managedFields of {workload}, so that {purpose}: {cause}")]
     Patch { workload: String, purpose: String, cause: FetchError, command: String },

@@ -15,6 +15,7 @@ impl RunError {
             Self::Refused(messages)
             | Self::RollbackWouldFail(messages)
             | Self::Strict(messages) => messages.clone(),
+            Self::Write(WriteError::Strict(warning)) => vec![warning.clone()],
             _ => Vec::new(),
         };
         messages.push(self.to_message(applier));
@@ -56,6 +57,10 @@ impl RunError {
             Self::NoManagedFields(_) => {
                 message.with_command("save it again, and give kubectl", "--show-managed-fields")
             }
+            Self::UnreadableDocument(why) | Self::UnreadableObject { why, .. } => {
+                message.with_cause(why)
+            }
+            Self::UnreadableReplicas { cause, .. } => message.with_cause(cause),
             Self::Locate(LocateError::Unknown { setting, add, .. }) => match applier {
                 Applier::Helm => message.with_command(ADD_OPTION, *add),
                 Applier::Kubectl => Message::new(format!(
@@ -88,7 +93,8 @@ fn add_ways_after_write(message: Message, error: &WriteError) -> Message {
         WriteError::Patch { command, .. } => {
             message.with_command("run this, which restarts no pod, and upgrade again", command)
         }
-        WriteError::Strict { .. } | WriteError::Read { .. } => message,
+        WriteError::Read { cause, .. } => message.with_cause(cause),
+        WriteError::Strict(_) => message,
     }
 }
 
@@ -138,6 +144,13 @@ mod tests {
             },
             RunError::SeveralReleases(names("api web")),
             RunError::NoManagedFields("live.yaml".into()),
+            RunError::UnreadableDocument("read document 2 of the manifest: bad YAML".to_owned()),
+            RunError::UnreadableObject {
+                kind: "Job".to_owned(),
+                name: "seed".to_owned(),
+                why: cause().to_string(),
+            },
+            RunError::UnreadableReplicas { workload: workload(), cause: cause() },
             unknown_cluster(),
             RunError::Locate(LocateError::Contradiction {
                 setting: "the namespace",
@@ -161,6 +174,12 @@ mod tests {
                 cause: cause(),
             }),
             RunError::Write(WriteError::NotLent { workload: workload() }),
+            RunError::Write(WriteError::Strict(problem().remove(0))),
+            RunError::Write(WriteError::Read {
+                workload: workload(),
+                purpose: "Helm owns the image".to_owned(),
+                cause: cause(),
+            }),
             RunError::Write(WriteError::Patch {
                 workload: workload(),
                 purpose: "Helm owns the image".to_owned(),

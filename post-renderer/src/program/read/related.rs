@@ -7,10 +7,11 @@ use belay_api::{
 };
 use belay_ownership::{Operation, conflict::ReportedConflict};
 use belay_render_rules::{
-    Comparison, FetchError, SharedFields,
+    Comparison, FetchError, ObjectName, SharedFields,
     history::ChartChange,
     hooks::is_hook,
     jobs,
+    problem::{FieldHarm, Harm, Problem, RunHarm, Way},
     replicas::{self, AUTOSCALERS, AutoscalerSearch, Replicas},
     versions::is_higher,
 };
@@ -48,6 +49,15 @@ pub(crate) struct SharedObject<'a> {
     pub(crate) fields: SharedFields,
     /// What that dry run reported, if it was sent and succeeded.
     pub(crate) conflicts: Option<Vec<ReportedConflict>>,
+}
+
+impl SharedObject<'_> {
+    pub(crate) fn object_name(&self) -> ObjectName<'_> {
+        // A live object lacks a namespace only if its kind is cluster-scoped.
+        let ObjectRef { kind, namespace, name, .. } =
+            ObjectRef::from_object(&self.comparison.live, "");
+        ObjectName { kind, namespace, name }
+    }
 }
 
 /// Identifies a target of the operator.
@@ -292,16 +302,19 @@ impl<'a> RelatedObjects<'a> {
                 Some(cluster.dry_run((*dry_run_path)?, &comparison.rendered, manager).await)
             });
         let results = runtime.block_on(concurrently(dry_runs));
+        let mut problems = Vec::new();
         for (result, shared) in results.into_iter().zip(&mut self.shared) {
-            let ObjectRef { kind, name, .. } = observed.object_ref(shared.object);
             match result {
                 None => {}
                 Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
-                Some(Err(why)) => report.warn([format!(
-                    "the dry run of {kind} {name} failed, so its managedFields alone decide: {why}"
-                )]),
+                Some(Err(why)) => {
+                    let harm = Harm::Field(FieldHarm::NoDryRun);
+                    let ways = vec![Way::correct(&why)];
+                    problems.push(Problem::new(shared.object_name(), harm, ways).harmful());
+                }
             }
         }
+        report.add_problems(problems, run.wording());
         Ok(())
     }
 }
@@ -401,7 +414,12 @@ fn rendered_autoscalers(run: &Run<'_>, report: &mut Report) -> Vec<Object> {
     let word = Finder::new("scaleTargetRef");
     let ParsedObjects { mut objects, unreadable } =
         run.manifest.parse_objects(|body| word.find(body).is_some());
-    report.warn(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
+    let harm = Harm::Run(RunHarm::UnreadableAutoscaler);
+    let problems = unreadable
+        .iter()
+        .map(|why| Problem::of_run(harm.clone(), vec![Way::correct(why)]).harmful());
+    report.add_problems(problems, run.wording());
+
     // Helm deletes an autoscaler that has become a hook.
     objects.retain(|object| !is_hook(&object.value));
     objects

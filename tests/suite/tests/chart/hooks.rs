@@ -91,8 +91,9 @@ async fn a_revision_with_a_count_needs_the_printed_command_and_no_later_one_does
     story.scale(4).await?;
 
     let said = story.says(&format!("{upgrade},motd=bad")).await?;
-    ensure!(said.contains("/web to 2, from 4 now"), "{said}");
-    let command = said.split('`').find_map(|span| span.strip_prefix("helm "));
+    ensure!(said.contains("sets them to 2, from 4 now"), "{said}");
+    let command =
+        said.lines().find_map(|line| line.strip_prefix("belay: hint: to go back, run: helm "));
     story.says(command.with_context(|| said.clone())?).await?;
     story.has_state("1.0.1", 2, "first").await?;
 

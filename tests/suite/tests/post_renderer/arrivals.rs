@@ -282,7 +282,8 @@ async fn exhaustive_a_record_that_kept_values_make_too_large_is_announced() -> R
         let all: String = (0..length).map(|_| letters[random.below(letters.len())]).collect();
         maps.patch("roots", &params, &Patch::Merge(json!({ "data": { "all": all } }))).await?;
         let ended = release.upgrade(&flags).await?.run().await?;
-        let warns = alerts(&ended).iter().any(|line| line.contains(".data.all of ConfigMap"));
+        let warns =
+            alerts(&ended).iter().any(|line| line.contains("/roots: with its live .data.all"));
         assert_eq!((ended.status.success(), warns), (fits, !fits), "{}", ended.stderr);
     }
     Ok(())

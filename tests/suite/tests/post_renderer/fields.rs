@@ -80,7 +80,7 @@ async fn what_is_kept_depends_on_the_fields_and_on_what_can_be_read() -> Result<
         (belay(admin)?.arg("--report=json"), "all", &all, r#""chartValue":2,"liveValue":0"#),
         (belay(narrow)?, "", &image, r#"["horizontalpodautoscalers"], verbs: ["list"]"#),
         (belay(narrow)?, "", &image, r#"["jobs"], verbs: ["get"]"#),
-        (belay(reader)?, "all", &all, "the dry run of Secret web failed"),
+        (belay(reader)?, "all", &all, "/web: its dry run failed"),
         (Belay::new()?.arg("--live").arg(saved.path()), "all", &all, "(hidden) -> (hidden)"),
         (Belay::new()?.arg("--offline"), "all", &CHART.to_owned(), "--offline"),
     ] {
@@ -191,7 +191,7 @@ async fn a_failed_request_never_resets_the_replicas(
     belay(2)?.run().await?.refused(&["its autoscalers could not be listed", why]);
     let ended = belay(2)?.arg("--fields=all").run().await?;
     assert_eq!(without_marks(ended.passed()), with_replicas(5));
-    for words in ["the dry run of Deployment web failed", "keeps its live value"] {
+    for words in ["Deployment shop/web: its dry run failed", "keeps its live value"] {
         assert!(ended.report().contains(words), "{}", ended.report());
     }
     Ok(())

@@ -137,7 +137,7 @@ async fn an_invalid_response_is_a_clear_error(
     let server = FakeServer::answering(answer).await?;
     // Generous, so that no row hits the timeout.
     let ended = Belay::at(&server.url(), "shop")?.args(["--timeout", "50s"]).run().await?;
-    let error = ended.refused(&[words, "Deployment shop/web app"]);
+    let error = ended.refused(&[words, "error: Deployment shop/web: "]);
     assert!(error.len() < 2_000, "{} bytes of error", error.len());
     let for_records = server.heads().iter().filter(|head| head.contains("/secrets")).count();
     assert_eq!(server.connections() - for_records, tries);

@@ -178,7 +178,7 @@ data:
 #[case::a_conflict_on_a_kept_field_is_announced(QUEUE, &[
     Upgrade("10", ALL, "10"), TUNE,
     Upgrade("10", "--post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--strict", "90"),
-    Server(&[Warns("would conflict on .data.depth of ConfigMap"), Warns("do not use `helm rollback`")]), Client(&[Silent]),
+    Server(&[Warns("/queue: a rollback to revision 1 would conflict on .data.depth"), Warns("do not use `helm rollback`")]), Client(&[Silent]),
     Upgrade("10", ALL, "90"), Silent,
 ])]
 #[case::exhaustive_a_hook_gets_the_digest_of_a_fixed_tag(MAIN, &[
@@ -225,7 +225,7 @@ data:
     Upgrade("10", ALL, "10"), TUNE, Upgrade("10", ALL, "90"),
     Server(&[
         Fails("20", "--post-renderer belay --post-renderer-args=--fields=all --rollback-on-failure", "90"),
-        Warns(".data.depth of ConfigMap"),
+        Warns("would lack .data.depth"),
     ]),
     Conflicts("20", DEFAULT, "20"), Server(&[Warns("gives it back to Helm")]),
 ])]
@@ -233,7 +233,7 @@ data:
     Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Fails("0 hpa broken", DEFAULT, "kiosk/0/kiosk:1.0.0"),
     Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Silent,
     Kubectl("scale deployment/kiosk --replicas=0"), Upgrade("4 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"),
-    Warns("`kubectl scale deployment/kiosk -n "),
+    Warns(": kubectl scale deployment/kiosk --replicas=4 -n "),
 ])]
 #[case::exhaustive_a_stop_two_failures_ago(KIOSK, &[
     Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Fails("0 hpa broken", "", "kiosk/0/kiosk:1.0.0"),
@@ -246,7 +246,7 @@ data:
 #[case::exhaustive_a_failed_stop_of_a_chart_without_a_count(KIOSK, &[
     Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0"), Fails("0 hpa broken", DEFAULT, "kiosk/0/kiosk:1.0.0"),
     Server(&[Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0")]),
-    Client(&[Upgrade("hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("--replicas=1`")]),
+    Client(&[Upgrade("hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("--replicas=1 -n ")]),
 ])]
 #[case::autoscaling_is_switched_off(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("12", DEFAULT, "kiosk/12/kiosk:1.0.0"),
@@ -303,7 +303,7 @@ data:
     Helm("upgrade", "CHART --dry-run=server --post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--mode=preserve"),
     Prints("hunter2", false), Prints("key: none", true), Silent,
     Helm("template", "CHART --post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--mode=preserve"),
-    Prints("hunter2", true), Warns("the live value of .stringData.key of Secret"),
+    Prints("hunter2", true), Warns("/seal: the output has the live value of .stringData.key"),
 ])]
 #[case::exhaustive_a_file_beside_a_random_value(FILE, &[
     Plain("80"),

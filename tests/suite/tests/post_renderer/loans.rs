@@ -162,11 +162,11 @@ async fn belay_names_the_flag_if_it_cannot_lend() -> Result<()> {
 
     let atomic = release.upgrade(ATOMIC).await?.run().await?;
     ensure!(
-        !atomic.status.success() && atomic.stderr.contains("Add --force-conflicts"),
+        !atomic.status.success() && atomic.stderr.contains("add: --force-conflicts"),
         "{atomic:?}"
     );
     let plain = release.upgrade(STRICT).await?.run().await?;
     ensure!(plain.status.success(), "{plain:?}");
-    ensure!(matches!(alerts(&plain)[..], [line] if line.contains("rollback web 1")), "{plain:?}");
+    ensure!(matches!(alerts(&plain)[..], [_, way] if way.contains("rollback web 1")), "{plain:?}");
     Ok(())
 }

@@ -139,12 +139,13 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
     let ended = Belay::at(&server.url(), "shpo")?.run().await?;
     assert_eq!(ended.passed(), WEB_MANIFEST.as_bytes());
     let report = ended.report();
-    assert!(report.contains("warning: Deployment shpo/web was not found"), "{report}");
+    assert!(report.contains("warning: Deployment shpo/web: it was not found"), "{report}");
     assert!(report.contains("may be the wrong namespace"), "{report}");
     assert_eq!(
         ended.stderr,
-        "belay: warning: Deployment shpo/web was not found; unless this is its first apply, this \
-         may be the wrong namespace or cluster\n"
+        "belay: warning: Deployment shpo/web: it was not found, so this may be the wrong namespace \
+         or cluster\nbelay: hint: unless this is its first apply, correct belay's --namespace or \
+         --kube-context\n"
     );
     Ok(())
 }

@@ -202,7 +202,7 @@ const UPDATE_AGAIN: Step = In(
     In(&[ClientSide, Helm3ThenHelm4, ServerSide, Migrated], &[Run("upgrade --set lag=9,bad=true --rollback-on-failure")]),
     In(&[ClientSide, Helm3ThenHelm4], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "preserve"), Image(Web, "1.0.0 by helm/U, stored 1.0.0"), Record("3 deployed"), Guide("undo-an-upgrade")]),
     In(&[ServerSide], &[Refused("release web failed, and has been rolled back due to rollback-on-failure being set"), Decides(Web, "strip"), Image(Web, "1.0.0 by helm/A, stored 1.0.0"), Record("3 deployed"), Guide("undo-an-upgrade"), UPDATE]),
-    In(&[Migrated], &[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("Add --force-conflicts"), Guide("undo-an-upgrade")]),
+    In(&[Migrated], &[Refused("an error occurred while rolling back the release"), Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored 1.0.0"), Record("3 failed"), Says("add: --force-conflicts"), Guide("undo-an-upgrade")]),
     Client(&[Operator(Web, "1.1.0")]),
     Run("upgrade --set lag=10"), Client(&[Decides(Web, "preserve"), Image(Web, "1.1.0 by belay-operator/A, stored 1.1.0")]),
     Server(&[Decides(Web, "strip"), Image(Web, "1.1.0 by belay-operator/A, stored none")]),
@@ -346,7 +346,7 @@ const UPDATE_AGAIN: Step = In(
     Run("upgrade --set follow=false"), Decides(Web, "pass"), Refused("error"), Says("it would go back"), Record("1 deployed"),
     Run("upgrade --set follow=false,image.tag=1.9.0"), Decides(Web, "pass"), Guide("what-it-decides"),
     Client(&[Image(Web, "1.9.0 by helm/U, stored 1.9.0")]),
-    Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.9.0"), Record("2 failed"), Says("--force-conflicts once")]),
+    Server(&[Refused(r#"conflict with "belay-operator""#), Image(Web, "1.1.0 by belay-operator/A, stored 1.9.0"), Record("2 failed"), Says("once with: --force-conflicts")]),
 ])]
 // A person edited a container that Belay does not move.
 #[case::sidecar(Helm3, &[

@@ -107,7 +107,7 @@ const SERVICE: Chart = (
 #[case::a_parked_workload(REPLICAS, &[
     Upgrade("replicas: 4", ALL, "4"),
     Kubectl(r#"patch deployment/till --field-manager=rollouts -p {"spec":{"replicas":0}}"#),
-    Upgrade("replicas: 4", ALL, "0"), Upgrade("replicas: 4", ALL, "0"), Warns("--replicas=4`"), Conflicts("replicas: 6", ALL, "6"),
+    Upgrade("replicas: 4", ALL, "0"), Upgrade("replicas: 4", ALL, "0"), Warns("--replicas=4 -n "), Conflicts("replicas: 6", ALL, "6"),
 ])]
 #[case::records_in_config_maps(REPLICAS, &[
     Driver("configmap"), Upgrade("replicas: 2", "", "2"), AUTOSCALE, SCALE_TO_5,

@@ -220,7 +220,7 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
 
     match belay_render_rules::decide(&question, &settings).decision {
         ImageDecision::Fail { reason } => UpgradeOutcome::Refuses(reason),
-        ImageDecision::Pass { .. } => without_post_renderer(inputs, version),
+        ImageDecision::Pass => without_post_renderer(inputs, version),
         ImageDecision::Preserve { .. } if method != ApplyMode::Unknown => {
             predict_apply(inputs, version, &ManifestImage::Live)
         }

@@ -13,9 +13,12 @@ use belay_render_rules::{
     ApplyMode, ObjectName,
     history::{History, PreviousObject},
     hooks::is_hook,
+    problem::{Harm, Problem, RollbackHarm, RollbackWay, Way, merge_with_way},
     record::Record,
     refusal::refuse_automatic_rollback,
-    rollback::{self, Danger, LeftBehind, RemovedWorkload, ReplacedImage, StaleRevision, Upgrade},
+    rollback::{
+        self, Danger, LeftBehind, LossCause, RemovedWorkload, ReplacedImage, StaleRevision, Upgrade,
+    },
 };
 use belay_workload::image::is_same_version;
 use memchr::memmem::Finder;
@@ -29,7 +32,7 @@ use crate::{
         process::error::RunError,
         read::{Connection, Reader, RelatedObjects, Run},
     },
-    report::{Advice, Report},
+    report::Report,
     scan::{Manifest, Object, ParsedObjects},
     split::split,
 };
@@ -38,7 +41,7 @@ use crate::{
 pub(crate) struct AvoidedFailure {
     pub(crate) workload: WorkloadKey,
     /// What to tell the user if that write fails.
-    pub(crate) advice: Advice,
+    pub(crate) problem: Problem,
     /// Whether the upgrade must not go on then, even without `--strict`.
     pub(crate) stops_upgrade: bool,
 }
@@ -81,12 +84,10 @@ impl RollbackCheck<'_> {
                 let may_break = settings.apply == ApplyMode::ServerSide
                     || (rolls_back_on_failure && (*is_helm_4 || !self.decisions.kept.is_empty()));
                 if may_break && !observed.is_new_release() {
-                    report.advise(Advice {
-                        is_harmful: context.may_roll_back_on_failure(),
-                        sentence: format!(
-                            "whether a rollback of this upgrade would work is unknown: {why}"
-                        ),
-                    });
+                    let harm = Harm::Rollback(RollbackHarm::Unknown);
+                    let problem = Problem::of_run(harm, vec![Way::correct(why)]);
+                    let is_harmful = context.may_roll_back_on_failure();
+                    report.add_problems([Problem { is_harmful, ..problem }], self.run.wording());
                 }
                 return Ok(Vec::new());
             }
@@ -104,21 +105,25 @@ impl RollbackCheck<'_> {
             && stripped.is_empty()
             && self.decisions.strips()
         {
+            let ways = [RollbackWay::UpgradeToValues, RollbackWay::Preserve].map(Way::Rollback);
+            let problem = Problem::of_run(Harm::Rollback(RollbackHarm::FirstStrip), ways.into());
             // A failing rollback is only one flag away if the release was applied client-side.
             if object.record().next_apply == ApplyMode::ClientSide {
-                report.hint([rollback::FIRST_STRIP_WARNING.to_owned()]);
+                report.add_problems([problem], self.run.wording());
             } else {
-                report.notes.push(rollback::FIRST_STRIP_WARNING.to_owned());
+                report.add_note(&problem, self.run.wording());
             }
         }
 
         let is_in_danger = self.check_stripped(history, &stripped, output, report)?;
-        report.hint(self.describe_stale_fields(&deployed, is_in_danger));
+        report.add_problems(self.find_stale_fields(&deployed, is_in_danger), self.run.wording());
 
         let mut avoided = self.check_accepted_images(&stripped, report);
+        let mut problems = Vec::new();
         for previous in deployed {
-            avoided.extend(self.check_outdated_image(previous, report));
+            avoided.extend(self.check_outdated_image(previous, &mut problems));
         }
+        report.add_problems(problems, self.run.wording());
         Ok(avoided)
     }
 
@@ -143,7 +148,6 @@ impl RollbackCheck<'_> {
         stripped: &[PreviousObject<'_>],
         report: &mut Report,
     ) -> Vec<AvoidedFailure> {
-        let settings = &self.run.settings;
         let mut avoided = Vec::new();
         let mut replaced = Vec::new();
         for &previous in stripped {
@@ -154,17 +158,16 @@ impl RollbackCheck<'_> {
             {
                 replaced.extend(self.replaced_images(pod));
                 let record = previous.record();
-                let way_back =
-                    rollback::how_to_go_back(record, &self.all_replaced_images(), settings);
+                let way_back = rollback::way_back(record, &self.all_replaced_images());
                 avoided.push(AvoidedFailure {
                     workload: workload.clone(),
-                    advice: describe_failure_with_accepted_image(record, &way_back),
+                    problem: may_fail_with_accepted_image(record, vec![way_back]),
                     stops_upgrade: self.rolls_back_on_failure(),
                 });
             }
         }
 
-        report.hint(rollback::how_to_restore(&replaced, settings));
+        report.add_problems(rollback::report_restoration(&replaced), self.run.wording());
         avoided
     }
 
@@ -219,16 +222,18 @@ impl RollbackCheck<'_> {
         !is_told_otherwise && rolls_back_server_side(self.run, record)
     }
 
-    /// Names the fields other than images on which a rollback to these objects would conflict.
-    fn describe_stale_fields(
+    /// Finds the fields other than images on which a rollback to these objects would conflict.
+    fn find_stale_fields(
         &self,
         deployed: &[PreviousObject<'_>],
         has_other_advice: bool,
-    ) -> Option<String> {
+    ) -> Vec<Problem> {
         let Self { run, related, decisions, .. } = self;
-        let record = deployed.first()?.record();
+        let Some(record) = deployed.first().map(|object| object.record()) else {
+            return Vec::new();
+        };
         if !self.applies_server_side(record) {
-            return None;
+            return Vec::new();
         }
 
         let revision = StaleRevision {
@@ -238,7 +243,7 @@ impl RollbackCheck<'_> {
             stops_automatic_rollback: self.rolls_back_on_failure() && !run.settings.force_conflicts,
             has_other_advice,
         };
-        revision.describe(&run.settings)
+        revision.into_problems()
     }
 
     /// Checks each object of the deployed revision from which `belay` has stripped a field. Returns
@@ -260,6 +265,7 @@ impl RollbackCheck<'_> {
             self.decisions.comments.iter().map(|comment| &comment.chart_value).collect();
         let rolls_back_on_failure = self.rolls_back_on_failure();
 
+        let mut problems = Vec::new();
         let mut dangers = Vec::new();
         let mut kept_by_hand = Vec::new();
         for (&previous, live) in
@@ -284,20 +290,27 @@ impl RollbackCheck<'_> {
                 && let Ok(Some(FetchedObject { path: Some(path), .. })) = &live
                 && self.makes_upgrade_fail(path, &left_behind)
             {
-                report.warn([left_behind.sentence]);
+                problems.push(left_behind.problem);
             }
 
-            match upgrade.find_danger(settings) {
-                Some(danger) if danger.is_only_a_count => report.hint([danger.sentence]),
-                danger => dangers.extend(danger),
+            if let Some(mut danger) = upgrade.find_danger(settings) {
+                let group = self.pod_of(previous).and_then(|pod| pod.workload.group());
+                danger.problem = danger.problem.in_group(group);
+                if danger.is_only_a_count {
+                    problems.push(danger.problem);
+                } else {
+                    dangers.push(danger);
+                }
             }
             if rolls_back_on_failure {
                 kept_by_hand.extend(upgrade.find_kept_workload());
             }
         }
 
+        report.add_problems(problems, self.run.wording());
+
         let Some(first) = stripped.first() else { return Ok(false) };
-        self.report_dangers(first.record(), dangers, &kept_by_hand, report)
+        self.report_dangers(first.record(), dangers, kept_by_hand, report)
     }
 
     /// Refuses the upgrade, or names another way back than a rollback to `record`. Returns whether
@@ -306,7 +319,7 @@ impl RollbackCheck<'_> {
         &self,
         record: &Record,
         dangers: Vec<Danger>,
-        kept_by_hand: &[RemovedWorkload],
+        kept_by_hand: Vec<RemovedWorkload>,
         report: &mut Report,
     ) -> Result<bool, RunError> {
         let settings = &self.run.settings;
@@ -314,39 +327,40 @@ impl RollbackCheck<'_> {
         let removes =
             !kept_by_hand.is_empty() || dangers.iter().any(|danger| danger.removal.is_some());
         let way_back = if removes {
-            rollback::how_to_go_back_by_upgrade(record, &replaced, settings)
+            rollback::way_back_by_upgrade(record, &replaced)
         } else {
-            rollback::how_to_go_back(record, &replaced, settings)
+            rollback::way_back(record, &replaced)
         };
 
         let (refused, others): (Vec<_>, Vec<_>) = dangers
             .into_iter()
-            .partition(|danger| danger.certain_loss.is_some() && self.rolls_back_on_failure());
-        for danger in &others {
-            report.advise(self.describe_danger(danger, record, &way_back));
+            .partition(|danger| danger.cause.is_this_upgrade() && self.rolls_back_on_failure());
+        let has_others = !others.is_empty();
+        let mut problems: Vec<_> =
+            others.into_iter().map(|danger| self.weigh(danger, record)).collect();
+        if refused.is_empty() {
+            problems.extend(rollback::report_kept_workloads(kept_by_hand));
         }
-        if !refused.is_empty() {
-            let refusals = refuse_automatic_rollback(record, &refused, settings);
-            let messages = refusals.iter().map(|refusal| self.run.wording().to_message(refusal));
-            return Err(RunError::RollbackWouldFail(messages.collect()));
-        }
+        report.add_problems(merge_with_way(problems, way_back), self.run.wording());
 
-        if !kept_by_hand.is_empty() {
-            report.hint([rollback::how_to_delete(kept_by_hand, &way_back, settings)]);
+        if refused.is_empty() {
+            return Ok(has_others);
         }
-        Ok(!others.is_empty())
+        let refusals = refuse_automatic_rollback(record, &refused, settings);
+        let messages = refusals.iter().map(|refusal| self.run.wording().to_message(refusal));
+        Err(RunError::RollbackWouldFail(messages.collect()))
     }
 
-    fn describe_danger(&self, danger: &Danger, record: &Record, way_back: &str) -> Advice {
+    /// Makes a warning or a hint of a danger that does not stop the upgrade.
+    fn weigh(&self, danger: Danger, record: &Record) -> Problem {
         let mut verdicts = self.decisions.pods.iter().flat_map(|pod| &pod.verdicts);
         if verdicts.any(|verdict| verdict.is_accepted) {
-            return describe_failure_with_accepted_image(record, way_back);
+            return may_fail_with_accepted_image(record, Vec::new());
         }
 
-        Advice {
-            is_harmful: !danger.is_older && self.run.context.may_roll_back_on_failure(),
-            sentence: format!("{}; {way_back}", danger.sentence),
-        }
+        let is_harmful = danger.cause != LossCause::GivenBackEarlier
+            && self.run.context.may_roll_back_on_failure();
+        Problem { is_harmful, ..danger.problem }
     }
 
     /// Whether the API server rejects the upgraded object only because of the fields that stay on
@@ -361,13 +375,12 @@ impl RollbackCheck<'_> {
 }
 
 /// There is no safer way to apply an accepted image, so `--strict` must not refuse it.
-fn describe_failure_with_accepted_image(record: &Record, way_back: &str) -> Advice {
-    let sentence = format!("a rollback to revision {} may fail; {way_back}", record.revision);
-    Advice { is_harmful: false, sentence }
+fn may_fail_with_accepted_image(record: &Record, ways: Vec<Way>) -> Problem {
+    Problem::of_run(Harm::Rollback(RollbackHarm::MayFail { revision: record.revision }), ways)
 }
 
 /// Says why a rollback would fail after an upgrade to a chart that renders nothing, if it would.
-pub(crate) fn describe_deletion_of_all(run: &Run<'_>, reader: &Reader) -> Option<String> {
+pub(crate) fn find_loss_of_all(run: &Run<'_>, reader: &Reader) -> Option<Problem> {
     let history = run.revisions.history.as_ref().ok()?;
     stripped_objects(history).into_iter().find_map(|previous| {
         let reference = ObjectRef::from_object(previous.object(), &run.observed.namespace);
@@ -376,9 +389,9 @@ pub(crate) fn describe_deletion_of_all(run: &Run<'_>, reader: &Reader) -> Option
         let upgrade =
             Upgrade { previous, live, next: None, rolls_back_client_side: false, lent: &[] };
 
-        let danger = upgrade.find_danger(&run.settings)?;
-        let advice = rollback::how_to_go_back(previous.record(), &[], &run.settings);
-        Some(format!("{}; {advice}", danger.sentence))
+        let mut problem = upgrade.find_danger(&run.settings)?.problem;
+        problem.ways.push(rollback::way_back(previous.record(), &[]));
+        Some(problem)
     })
 }
 

@@ -5,7 +5,13 @@
 //! other field, so a conflict on one of those only gets a hint.
 
 use belay_api::annotations::AnnotationKey;
-use belay_render_rules::{FetchError, history::PreviousObject, jobs, kept::KeptImage, rollback};
+use belay_render_rules::{
+    FetchError,
+    history::PreviousObject,
+    jobs,
+    kept::KeptImage,
+    problem::{Harm, Problem, RollbackHarm, RollbackWay, Way},
+};
 use belay_workload::WorkloadKind;
 use serde_json::json;
 
@@ -13,7 +19,6 @@ use super::{AvoidedFailure, RollbackCheck};
 use crate::{
     cluster::{FetchedObject, LiveWorkload, ObjectRef, WorkloadKey},
     program::read::Connection,
-    report::{Advice, Report},
 };
 
 /// The field manager of a dry run that asks the cluster's own admission policies about an image.
@@ -62,7 +67,7 @@ impl RollbackCheck<'_> {
     pub(super) fn check_outdated_image(
         &self,
         previous: PreviousObject<'_>,
-        report: &mut Report,
+        problems: &mut Vec<Problem>,
     ) -> Option<AvoidedFailure> {
         let outdated = self.find_outdated_image(previous)?;
         let annotations = &previous.object()["metadata"]["annotations"];
@@ -73,25 +78,24 @@ impl RollbackCheck<'_> {
         let live = self.pod_of(previous).and_then(|pod| pod.workload.live());
         let is_repaired = is_followed && !live.is_some_and(LiveWorkload::is_only_observed);
         if self.rolls_back_on_failure() && !is_repaired {
-            let harm =
-                "conflict or reset it. Make this upgrade without --rollback-on-failure (--atomic)";
-            report.warn([describe_automatic_rollback(previous, outdated, harm)]);
+            let harm = RollbackHarm::AutomaticReset { revision: previous.record().revision };
+            problems.push(warn(outdated, harm, RollbackWay::LeaveOutAutomaticRollback));
             return None;
         }
 
         let mut avoided = None;
         if let Some(workload) = self.find_conflict(previous) {
-            let advice = self.describe_conflict(previous, outdated)?;
+            let problem = self.report_conflict(previous, outdated)?;
             if self.lent_images(previous).is_empty() {
-                report.advise(advice);
+                problems.push(problem);
                 return None;
             }
             avoided =
-                Some(AvoidedFailure { workload: workload.clone(), advice, stops_upgrade: false });
+                Some(AvoidedFailure { workload: workload.clone(), problem, stops_upgrade: false });
         }
 
         if self.rolls_back_on_failure() {
-            self.check_admission(previous, outdated, report);
+            problems.extend(self.check_admission(previous, outdated));
         }
         avoided
     }
@@ -108,24 +112,21 @@ impl RollbackCheck<'_> {
     }
 
     /// Says how to get a rollback past the conflict.
-    fn describe_conflict(
+    fn report_conflict(
         &self,
         previous: PreviousObject<'_>,
         outdated: &KeptImage,
-    ) -> Option<Advice> {
+    ) -> Option<Problem> {
+        let revision = previous.record().revision;
         if self.rolls_back_on_failure() {
-            let harm = "conflict and leave the new values live. Add --force-conflicts: the \
-                        rollback then works, and the operator puts the image right unless its \
-                        writeNamespaces leaves this namespace out";
-            let sentence = describe_automatic_rollback(previous, outdated, harm);
-            return Some(Advice { is_harmful: true, sentence });
+            let harm = RollbackHarm::AutomaticConflict { revision };
+            return Some(warn(outdated, harm, RollbackWay::ForceAutomaticRollback));
         }
 
         // Nobody would put back an image that Belay does not follow.
         outdated.target.as_ref()?;
-        let sentence =
-            rollback::how_to_undo_despite_conflict(previous.record(), &self.run.settings);
-        Some(Advice { is_harmful: false, sentence })
+        let way = Way::Rollback(RollbackWay::UndoByForce { to: previous.record().into() });
+        Some(Problem::of_run(Harm::Rollback(RollbackHarm::OutdatedImage { revision }), vec![way]))
     }
 
     /// Warns if the API server would refuse the outdated image in an automatic rollback.
@@ -133,33 +134,23 @@ impl RollbackCheck<'_> {
         &self,
         previous: PreviousObject<'_>,
         outdated: &KeptImage,
-        report: &mut Report,
-    ) {
-        match self.try_stored_image(previous, outdated) {
-            Some(Ok(false)) => {
-                let harm = "be refused by an admission policy, and leave the new values live. Make \
-                            this upgrade without --rollback-on-failure (--atomic)";
-                report.warn([describe_automatic_rollback(previous, outdated, harm)]);
+    ) -> Option<Problem> {
+        match self.try_stored_image(previous, outdated)? {
+            Ok(false) => {
+                let harm = RollbackHarm::AutomaticRefusal { revision: previous.record().revision };
+                Some(warn(outdated, harm, RollbackWay::LeaveOutAutomaticRollback))
             }
-            Some(Err(FetchError::Forbidden(why))) => report.hint([format!(
-                "{}: belay could not check whether a rollback would work, because this account \
-                 lacks a permission: {why}",
-                outdated.workload_name()
-            )]),
-            _ => {}
+            Err(FetchError::Forbidden(why)) => {
+                let harm = Harm::Rollback(RollbackHarm::Unchecked);
+                Some(Problem::new(outdated.object_name(), harm, vec![Way::correct(&why)]))
+            }
+            _ => None,
         }
     }
 }
 
-fn describe_automatic_rollback(
-    previous: PreviousObject<'_>,
-    outdated: &KeptImage,
-    harm: &str,
-) -> String {
-    format!(
-        "Helm rolls back on failure, without belay: revision {} has another image for {}, so that \
-         rollback would {harm}",
-        previous.record().revision,
-        outdated.workload_name(),
-    )
+fn warn(outdated: &KeptImage, harm: RollbackHarm, way: RollbackWay) -> Problem {
+    let problem =
+        Problem::new(outdated.object_name(), Harm::Rollback(harm), vec![Way::Rollback(way)]);
+    problem.harmful().in_group(outdated.group.as_deref())
 }

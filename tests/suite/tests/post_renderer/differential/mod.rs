@@ -55,6 +55,11 @@ const HARMLESS: &str = "{apiVersion: v1, kind: Secret, metadata: {name: invalid}
 /// What Helm says about a conflict under server-side apply.
 const CONFLICT: &str = "conflict occurred";
 
+/// What `belay` has said, with all objects of a problem on its first line.
+fn join_alerts(ended: &Finished) -> String {
+    alerts(ended).join("\n").replace("\nbelay: hint: the same holds", " and the same holds")
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Writer {
     Controller,
@@ -438,8 +443,9 @@ impl Comparison {
         if !self.has_failed {
             self.warnings.clear();
         }
+        let said = join_alerts(&ended);
         let (conflicts, warnings): (Vec<_>, Vec<_>) =
-            alerts(&ended).into_iter().partition(|line| line.contains("would conflict on"));
+            said.lines().partition(|line| line.contains("would conflict on"));
         self.announced_conflicts = conflicts.join("\n");
         self.warnings += &warnings.join("\n");
         let is_disowned = !self.deployed.is_plain && self.warnings.contains("an earlier belay");
@@ -617,7 +623,7 @@ impl Comparison {
     ) -> Result<()> {
         let after = self.live().await?;
         let warnings =
-            if run == Run::Rollback { self.warnings.clone() } else { alerts(ended).join("\n") };
+            if run == Run::Rollback { self.warnings.clone() } else { join_alerts(ended) };
 
         for name in after.0.keys().chain(after.1.keys()).collect::<BTreeSet<_>>() {
             let value_in = |objects: &Objects| objects.get(name).map(|object| object.1);
