@@ -75,7 +75,8 @@ impl Wording<'_> {
                 )
             }
             FieldHarm::ResetInDoubt { path, manager, .. } => format!(
-                "{path} is left to {} although {manager} set it, as the {source} may have changed it",
+                "{path} is left to {} although {manager} set it, as the {source} may have changed \
+                 it",
                 applier.name()
             ),
             FieldHarm::InvalidValue { path, manager } => format!(

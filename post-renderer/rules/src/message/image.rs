@@ -31,7 +31,8 @@ impl Wording<'_> {
                 "Helm refuses to replace by force under server-side apply".to_owned()
             }
             ImageHarm::StillOwned { container } => format!(
-                "{} will report a conflict, because the operator still owns the image of {container}",
+                "{} will report a conflict, because the operator still owns the image of \
+                 {container}",
                 applier.name()
             ),
             ImageHarm::SetByOther { container, manager, version, conflicts } => {

@@ -170,7 +170,8 @@ impl Wording<'_> {
         let mut lines = Vec::new();
         if !commands.is_empty() {
             lines.push(WayOut::command(
-                "if the operator is down, or its writeNamespaces leaves this namespace out, then run",
+                "if the operator is down, or its writeNamespaces leaves this namespace out, then \
+                 run",
                 commands.join(" && "),
             ));
         }

@@ -59,7 +59,8 @@ impl Wording<'_> {
                     Applier::Kubectl => "apply",
                 };
                 WayOut::advice(format!(
-                    "unless this is its first {first}, correct belay's --namespace or --kube-context"
+                    "unless this is its first {first}, correct belay's --namespace or \
+                     --kube-context"
                 ))
             }
             RunWay::AvoidAnchors => WayOut::advice(

@@ -26,7 +26,7 @@ pub(crate) struct Hooks {
     pub(crate) before_apply: Option<NamedRisk>,
     /// A hook that may delete an object before Helm rolls back to these manifests.
     pub(crate) before_rollback: Option<NamedRisk>,
-    /// The name of a hook that runs before Helm applies them, if no such hook seems to delete anything.
+    /// The name of a hook that runs before Helm applies them, if none seems to delete objects.
     pub(crate) harmless: Option<String>,
 }
 
