@@ -1,14 +1,17 @@
 //! `adopt`: lets the operator take the image over, once, from its current field manager.
 
 use belay_api::{NextStep, ReleaseTarget, annotations::AnnotationKey};
-use belay_engine::annotations::{is_gitops, is_helm};
+use belay_engine::{
+    annotations::{is_gitops, is_helm},
+    plan::forecast::Change,
+};
 use belay_ownership::Identity;
 use clap::Args;
 use kube::{api::DynamicObject, runtime::wait::await_condition};
 
 use super::{
     change::{OPERATOR_TIMEOUT, print_result},
-    plan::{Prompt, confirm_plan},
+    plan::{Agreement, Answer, NEXT, Prompt},
     target::Target,
 };
 use crate::{
@@ -18,7 +21,7 @@ use crate::{
     facts::{
         helm::{Forecast, HelmRelease},
         live::LiveContainer,
-        plan::followed_containers,
+        plan::{describe_next, followed_containers},
         snapshot::Object,
         summary::TargetSummary,
     },
@@ -43,9 +46,27 @@ pub struct AdoptArgs {
 }
 
 pub(crate) async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let parts = SnapshotParts { helm_records: true, lease: true, ..SnapshotParts::default() };
+    let mut agreement = Agreement::default();
+    loop {
+        // The future of an attempt is boxed because it is large.
+        if let Some(exit) = Box::pin(attempt(args, &mut agreement, session)).await? {
+            return Ok(exit);
+        }
+    }
+}
+
+/// Returns `None` if the target must be read again.
+async fn attempt(
+    args: &AdoptArgs,
+    agreement: &mut Agreement,
+    session: &mut Session<'_>,
+) -> Result<Option<Exit>, Error> {
+    let parts =
+        SnapshotParts { helm_records: true, surroundings: true, ..SnapshotParts::for_plan() };
     let target = Target::read(&args.name, parts, session).await?;
-    target.warn_of_outage(session)?;
+    if agreement.is_new() {
+        target.warn_of_outage(session)?;
+    }
 
     let Some(adoption) = find_adoption(&target)? else {
         let operator = &target.live.operator_manager;
@@ -53,15 +74,19 @@ pub(crate) async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<E
             .out
             .print_note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;
         print_result(&target.workload, "unchanged", &args.change, session)?;
-        return Ok(Exit::Done);
+        return Ok(Some(Exit::Done));
     };
 
-    let prompt = Prompt::unless(args.yes, REFUSAL);
-    if !confirm_plan(&build_plan(&target, &adoption), prompt, &args.change, session)? {
-        return Ok(Exit::Done);
+    let value = adoption.to_annotation();
+    let change = Change::Resume { ends_hold: false, allow: None, adopt: Some(&value) };
+    let next = describe_next(&target.forecast(change, session));
+    let plan = build_plan(&target, &adoption, next);
+    match agreement.confirm(plan, Prompt::unless(args.yes, REFUSAL), &args.change, session)? {
+        Answer::GoOn => {}
+        Answer::Stop => return Ok(Some(Exit::Done)),
+        Answer::ReadAgain => return Ok(None),
     }
 
-    let value = adoption.to_annotation();
     let changes = [(AnnotationKey::Adopt, Some(value.as_str()))];
     let object = target.annotate(&changes, args.change.dry_run).await?;
     // Where Belay may not write, a stall is about something else, and does not end.
@@ -71,7 +96,7 @@ pub(crate) async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<E
 
     print_result(&object, "adopted", &args.change, session)?;
     session.out.print_note(format!("hint: {}", target.command_to_follow()))?;
-    Ok(Exit::Done)
+    Ok(Some(Exit::Done))
 }
 
 /// The field manager to take an image from.
@@ -185,11 +210,12 @@ fn has_stall_ended(object: Option<&DynamicObject>) -> bool {
     TargetSummary::from_status(target.value.status.as_ref()).stalled.is_none()
 }
 
-fn build_plan(target: &Target, adoption: &Adoption) -> Plan {
+fn build_plan(target: &Target, adoption: &Adoption, next: String) -> Plan {
     let mut rows = vec![
         row("container", format!("{}  {}", adoption.container, adoption.image)),
         row("held by", adoption.owners.clone()),
         row("once", "Belay's next update takes the image over, unless it changes before then"),
+        row(NEXT, next),
     ];
 
     let Target { snapshot, live, prefix, .. } = target;

@@ -12,7 +12,7 @@ use super::{
     change::{admit_lost_answer, patch_params},
     target::{Target, candidates},
 };
-use crate::{Error, cli::change::DryRun, facts::snapshot::Snapshot};
+use crate::{Cluster, Error, cli::change::DryRun, facts::snapshot::Snapshot};
 
 /// How often a patch is tried. Somebody else may write a Release between its read and its patch.
 const MAX_ATTEMPTS: usize = 5;
@@ -67,9 +67,7 @@ impl Target {
         Ok(())
     }
 
-    /// Sets or removes an annotation of a Release. `compute_value` gets the Release as it is stored
-    /// now, so that a concurrent change is not overwritten. It returns `None` to remove the
-    /// annotation.
+    /// See [`annotate_release`].
     pub(super) async fn annotate_release(
         &self,
         release: &Release,
@@ -77,28 +75,42 @@ impl Target {
         dry_run: DryRun,
         compute_value: impl Fn(&Release) -> Option<String>,
     ) -> Result<Release, Error> {
-        if dry_run == DryRun::Client {
-            return Ok(release.clone());
-        }
+        let key = self.prefix.key(key);
+        annotate_release(&self.cluster, release, &key, dry_run, compute_value).await
+    }
+}
 
-        let api = self.cluster.namespaced::<Release>(&self.snapshot.namespace);
-        let name = name(release);
-        let params = patch_params(dry_run);
-        let attempt = format!("annotate releases.belay.dev \"{name}\"");
+/// Sets or removes an annotation of a Release. `compute_value` gets the Release as it is stored
+/// now, so that a concurrent change is not overwritten. It returns `None` to remove the
+/// annotation.
+pub(super) async fn annotate_release(
+    cluster: &Cluster,
+    release: &Release,
+    key: &str,
+    dry_run: DryRun,
+    compute_value: impl Fn(&Release) -> Option<String>,
+) -> Result<Release, Error> {
+    if dry_run == DryRun::Client {
+        return Ok(release.clone());
+    }
 
-        let mut attempts_left = MAX_ATTEMPTS;
-        loop {
-            let stored = self.cluster.request(&attempt, api.get(name)).await?;
-            let annotations = json!({ self.prefix.key(key): compute_value(&stored) });
-            let metadata =
-                json!({ "resourceVersion": stored.resource_version(), "annotations": annotations });
-            let patch = Patch::Merge(json!({ "metadata": metadata }));
+    let api = cluster.namespaced::<Release>(&release.namespace().unwrap_or_default());
+    let name = name(release);
+    let params = patch_params(dry_run);
+    let attempt = format!("annotate releases.belay.dev \"{name}\"");
 
-            attempts_left -= 1;
-            match self.cluster.request(&attempt, api.patch(name, &params, &patch)).await {
-                Err(error) if error.has_reason("Conflict") && attempts_left > 0 => {}
-                written => return written.map_err(|error| admit_lost_answer(error, dry_run)),
-            }
+    let mut attempts_left = MAX_ATTEMPTS;
+    loop {
+        let stored = cluster.request(&attempt, api.get(name)).await?;
+        let annotations = json!({ key: compute_value(&stored) });
+        let metadata =
+            json!({ "resourceVersion": stored.resource_version(), "annotations": annotations });
+        let patch = Patch::Merge(json!({ "metadata": metadata }));
+
+        attempts_left -= 1;
+        match cluster.request(&attempt, api.patch(name, &params, &patch)).await {
+            Err(error) if error.has_reason("Conflict") && attempts_left > 0 => {}
+            written => return written.map_err(|error| admit_lost_answer(error, dry_run)),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! Records for the timeline who has rejected or allowed a version, or resumed a target.
 
-use belay_api::annotations::AnnotationKey;
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::stored::decisions::{Action, Decision};
 
-use super::target::Target;
+use super::{approval::annotate_release, target::Target};
 use crate::{
-    Error, Session,
+    Cluster, Error, Session,
     cli::change::DryRun,
     facts::{plan::running_release, snapshot::Snapshot},
 };
@@ -38,16 +38,11 @@ impl Target {
         dry_run: DryRun,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {
-        let release = running_release(member).or_else(|| member.releases.values().next());
-        let Some(release) = release else { return Ok(()) };
         if decisions.is_empty() || dry_run != DryRun::None {
             return Ok(());
         }
 
-        let written = self.annotate_release(release, AnnotationKey::Decisions, dry_run, |stored| {
-            Some(Decision::append(decisions, stored, &self.prefix))
-        });
-        if let Err(error) = written.await {
+        if let Err(error) = append_decisions(&self.cluster, member, &self.prefix, decisions).await {
             session.out.print_note(format!(
                 "warning: the timeline of {} will not name you: {}",
                 member.name, error.message
@@ -55,4 +50,21 @@ impl Target {
         }
         Ok(())
     }
+}
+
+/// Stores decisions in the Release that a target runs. The snapshot needs its Releases.
+pub(super) async fn append_decisions(
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+    prefix: &AnnotationPrefix,
+    decisions: &[Decision],
+) -> Result<(), Error> {
+    let release = running_release(snapshot).or_else(|| snapshot.releases.values().next());
+    let Some(release) = release else { return Ok(()) };
+
+    let key = prefix.key(AnnotationKey::Decisions);
+    let written = annotate_release(cluster, release, &key, DryRun::None, |stored| {
+        Some(Decision::append(decisions, stored, prefix))
+    });
+    written.await.map(drop)
 }

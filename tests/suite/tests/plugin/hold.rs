@@ -161,7 +161,7 @@ async fn adopt_asks_and_names_the_manager_and_its_value() -> Result<()> {
     bed.wait_for_condition("web", "Stalled", "ChangedByPerson").await?;
     let refused = cli(&bed, &["adopt", "web"]).run().await;
     ensure!(refused.exit == Exit::Usage, "{refused:?}");
-    has(&refused.stdout, &["held by", "spinnaker"])?;
+    has(&refused.stdout, &["held by", "spinnaker", "\n  next "])?;
     cli(&bed, &["adopt", "web", "--yes"]).run().await.ok()?;
     let live = bed.deployments().get("web").await?;
     let annotation = live.metadata.annotations.and_then(|all| all.get("belay.dev/adopt").cloned());

@@ -33,6 +33,28 @@ async fn resume_names_the_version_that_starts_and_hold_the_hold_that_it_replaces
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_freeze_names_what_goes_on_and_its_end_what_starts() -> Result<()> {
+    let bed = Bed::new("thaw").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let next = format!("next: {}/web: ", bed.namespace);
+    bed.annotate("web", "bake", json!("1h")).await?;
+    bed.release("v1.1.0").await?;
+    bed.wait_for_condition("web", "Progressing", "Baking").await?;
+    has(&run(&bed, "hold --all").await.1, &[&next, "the rollout that is under way goes on"])?;
+
+    bed.annotate("web", "bake", json!("1s")).await?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    bed.release("v1.2.0").await?;
+    gated(&bed, "web", "v1.2.0", Gate::Hold).await?;
+    has(&run(&bed, "resume --all").await.1, &[&format!("{next}Belay deploys v1.2.0")])?;
+
+    bed.wait_for_healthy("web", "v1.2.0").await?;
+    let rows = "history -ojsonpath={.items[?(@.event==\"resumed\")].by}";
+    has(&run(&bed, rows).await.1, &["belay-admin"])?;
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn approve_names_a_freeze_that_the_operator_has_not_seen_yet() -> Result<()> {
     let bed = Bed::new("just-frozen").await?;
     let operator = bed.following(Wiring::default()).await?;

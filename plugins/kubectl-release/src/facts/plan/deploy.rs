@@ -22,6 +22,11 @@ pub struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
+    /// The target, and those members of its group that were read with it.
+    pub fn of(snapshot: &'a Snapshot, prefix: &'a AnnotationPrefix, now: Timestamp) -> Self {
+        Self { all: snapshot.known_members(), is_frozen: snapshot.is_frozen, prefix, now }
+    }
+
     /// The member that every command writes first, so that its request decides between two jobs.
     pub fn first(self) -> Option<&'a Snapshot> {
         self.all.iter().min_by_key(|member| &member.name)

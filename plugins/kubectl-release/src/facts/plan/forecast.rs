@@ -29,7 +29,7 @@ pub fn forecast(
         return Forecast::unknown(why.describe());
     }
 
-    match (Members { all, is_frozen: snapshot.is_frozen, prefix, now }).stored(snapshot) {
+    match Members::of(snapshot, prefix, now).stored(snapshot) {
         Ok(stored) => forecast::forecast(&stored, change, now),
         Err(why) => Forecast::unknown(why.to_string()),
     }
@@ -68,6 +68,28 @@ pub fn describe_next(forecast: &Forecast) -> String {
         }
         Next::Observed(why) => why.clone(),
         Next::Unknown(why) => format!("unknown: {why}"),
+    }
+}
+
+/// Says what starts once the freeze has ended, from a forecast that was made during the freeze.
+/// Returns `None` if no version starts, or if a hold still stops it.
+pub fn describe_end_of_freeze(mut forecast: Forecast) -> Option<String> {
+    forecast.delays.retain(|delay| *delay != Delay::Freeze);
+
+    let may_start = matches!(forecast.next, Next::Update(_) | Next::Unknown(_));
+    (may_start && !forecast.delays.iter().any(is_hold)).then(|| describe_next(&forecast))
+}
+
+/// Says what a freeze does not stop, if there is anything.
+pub fn describe_despite_freeze(forecast: &Forecast) -> Option<String> {
+    if matches!(forecast.next, Next::Update(_)) && !forecast.delays.iter().any(is_hold) {
+        return Some(describe_next(forecast));
+    }
+
+    match forecast.delays.first()? {
+        Delay::Rollback => Some("the rollback that is under way goes on".to_owned()),
+        Delay::Rollout => Some("the rollout that is under way goes on".to_owned()),
+        _ => None,
     }
 }
 
@@ -165,5 +187,28 @@ mod tests {
         #[case] expected: &str,
     ) {
         assert_eq!(describe_start(&Forecast { delays, next }, "v2"), expected);
+    }
+
+    #[rstest]
+    #[case(vec![Delay::Freeze], update("v2", false), None, Some("Belay deploys v2"))]
+    #[case(vec![Delay::Hold { member: None }, Delay::Freeze], update("v2", false), None, None)]
+    #[case(vec![Delay::Freeze], paused("v2"), None, None)]
+    #[case(vec![], Next::Unknown("no access".to_owned()), None, Some("unknown: no access"))]
+    #[case(
+        vec![Delay::Rollout, Delay::Freeze],
+        update("v2", false),
+        Some("the rollout that is under way goes on"),
+        Some("Belay deploys v2 after the rollout that is under way")
+    )]
+    fn a_freeze_and_its_end_name_only_what_moves(
+        #[case] delays: Vec<Delay>,
+        #[case] next: Next,
+        #[case] despite_freeze: Option<&str>,
+        #[case] at_its_end: Option<&str>,
+    ) {
+        let forecast = Forecast { delays, next };
+
+        assert_eq!(describe_despite_freeze(&forecast).as_deref(), despite_freeze);
+        assert_eq!(describe_end_of_freeze(forecast).as_deref(), at_its_end);
     }
 }

@@ -26,7 +26,10 @@ pub use self::{
     deploy::Members,
     deploy_progress::{Awaited, DeployProgress},
     deploy_turn::{Turn, Wish},
-    forecast::{describe_next, describe_start, forecast, is_uneventful},
+    forecast::{
+        describe_despite_freeze, describe_end_of_freeze, describe_next, describe_start, forecast,
+        is_uneventful,
+    },
     preview::{ImageChange, RollbackPreview, RollbackPreviewError},
     request::{Destination, RollbackRequest},
     running::{followed_containers, members_on_same_version, running_release, running_version},

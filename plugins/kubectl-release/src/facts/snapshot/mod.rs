@@ -165,6 +165,11 @@ impl Snapshot {
         }
     }
 
+    /// Whether the ReleaseTarget or its workload is known not to exist.
+    pub fn is_absent(&self) -> bool {
+        matches!(self.target, Fact::Known(None)) || matches!(self.workload, Fact::Known(None))
+    }
+
     /// Whether a pipeline deploys the target: it has Releases that a pipeline recorded, and no
     /// ReleaseTarget.
     pub fn is_from_pipeline(&self, prefix: Option<&AnnotationPrefix>) -> bool {

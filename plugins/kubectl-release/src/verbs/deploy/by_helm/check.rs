@@ -9,10 +9,7 @@ use belay_engine::{advice::Suggestion, plan::HelmForecast};
 use super::{release, stop};
 use crate::{
     Error, Exit, Session,
-    facts::{
-        plan::Members,
-        snapshot::{Fact, Snapshot},
-    },
+    facts::{plan::Members, snapshot::Snapshot},
     read::SnapshotParts,
     verbs::{
         deploy::{args::DeployArgs, members_of, refusal::steps_to_end_holds},
@@ -41,9 +38,7 @@ async fn check_target(
     let cluster = session.cluster()?;
     let parts = SnapshotParts { surroundings: true, ..SnapshotParts::for_plan() };
     let snapshot = cluster.read_snapshot(&cluster.namespace, &args.name, parts).await;
-    if matches!(snapshot.target, Fact::Known(None))
-        || matches!(snapshot.workload, Fact::Known(None))
-    {
+    if snapshot.is_absent() {
         return Ok(Some(format!("Belay follows no workload as {} at present", args.name)));
     }
 

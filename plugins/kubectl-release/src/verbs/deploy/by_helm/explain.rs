@@ -13,7 +13,7 @@ use crate::{
     facts::{
         last_lines::LastLines,
         plan::{Awaited, Members, followed_containers},
-        snapshot::{Fact, Snapshot},
+        snapshot::Snapshot,
         undone::find_cause,
     },
     read::SnapshotParts,
@@ -31,7 +31,7 @@ pub(super) async fn run(args: &DeployArgs, session: &mut Session<'_>) -> Result<
     let snapshot = read_after_undo(&cluster, args, session).await?;
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
     let now = session.out.now();
-    let members = Members { all: snapshot.known_members(), is_frozen: false, prefix: &prefix, now };
+    let members = Members::of(&snapshot, &prefix, now);
     let DeployArgs { name, tag, .. } = args;
 
     let since = now.checked_sub(args.since).unwrap_or(Timestamp::MIN);
@@ -79,7 +79,7 @@ async fn read_after_undo(
     let first =
         cluster.read_snapshot(&cluster.namespace, &args.name, SnapshotParts::for_plan()).await;
     // Helm uninstalls a first install that fails, and the target may be gone with it.
-    if matches!(first.target, Fact::Known(None)) || matches!(first.workload, Fact::Known(None)) {
+    if first.is_absent() {
         return Ok(first);
     }
     first.required_target()?;
@@ -90,8 +90,7 @@ async fn read_after_undo(
     let mut newest = first.clone();
     let mut readings = Readings::new(cluster, &first, WAIT_FOR_OPERATOR);
     loop {
-        let members = Members { all: &newest.members, is_frozen: false, prefix: &prefix, now };
-        if !is_operator_behind(members, &args.tag) {
+        if !is_operator_behind(Members::of(&newest, &prefix, now), &args.tag) {
             return Ok(newest);
         }
         match readings.next().await {

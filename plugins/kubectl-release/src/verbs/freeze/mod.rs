@@ -1,5 +1,7 @@
 //! `hold --all` and `resume --all`: set and remove the annotation `hold` on namespaces.
 
+mod targets;
+
 use std::collections::BTreeSet;
 
 use belay_api::{
@@ -7,7 +9,7 @@ use belay_api::{
     annotations::AnnotationKey,
     shell::{ClusterFlags, quote},
 };
-use belay_engine::stored::held_by::HoldRecord;
+use belay_engine::stored::{decisions::Action, held_by::HoldRecord};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     ResourceExt as _,
@@ -15,8 +17,10 @@ use kube::{
 };
 use serde_json::{Map, json};
 
+use self::targets::Targets;
 use super::{
     change::{patch_params, print_error, print_result, warn_of_outages},
+    decisions::decide,
     identity,
 };
 use crate::{
@@ -28,6 +32,9 @@ use crate::{
 
 /// The value of `hold` on a frozen namespace.
 const FROZEN: &str = "true";
+
+/// The outcome for a namespace that needed no write.
+const UNCHANGED: &str = "unchanged";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FreezeAction<'a> {
@@ -77,35 +84,84 @@ pub(super) async fn run(
         }
     };
 
+    let run = Run { action, prefixes: &prefixes, hold_record: hold_record.as_deref(), change };
     let mut exit = Exit::Done;
     let mut any_succeeded = false;
+    let mut still_held = Vec::new();
     for namespace in &namespaces {
-        let result = annotate_namespace(
-            &cluster,
-            namespace,
-            &prefixes,
-            action,
-            hold_record.as_deref(),
-            change.dry_run,
-        )
-        .await;
-        match result {
-            Ok(Annotated { namespace, outcome, replaced }) => {
-                print_result(&namespace, outcome, change, session)?;
-                let note =
-                    replaced.map(|record| format!("note: this replaces the freeze {record}"));
-                session.out.print_notes(note)?;
-                any_succeeded = true;
-            }
+        let targets = Targets::new(&cluster, &fleet, namespace, prefix_flag.as_ref());
+        // The future is boxed because it is large.
+        match Box::pin(run.in_namespace(&cluster, namespace, &targets, session)).await {
+            Ok(()) => any_succeeded = true,
             Err(error) => exit = print_error(&error, session)?,
         }
+        still_held.extend(targets.held());
     }
 
-    note_unaffected(&fleet, prefix_flag.as_ref(), session)?;
+    if fleet.targets.is_empty() {
+        session.out.print_note("No targets found.")?;
+    }
+    // Only a resume names these, because a freeze does not read the workloads.
+    if !still_held.is_empty() {
+        let names = still_held.join(", ");
+        session.out.print_note(format!("note: these keep their own hold: {names}"))?;
+    }
     if is_freeze && any_succeeded {
         session.out.print_note(resume_hint(scope, &cluster.flags))?;
     }
     Ok(exit)
+}
+
+/// What the command does in each namespace.
+struct Run<'a> {
+    action: FreezeAction<'a>,
+    prefixes: &'a [AnnotationPrefix],
+    hold_record: Option<&'a str>,
+    change: &'a ChangeArgs,
+}
+
+impl Run<'_> {
+    async fn in_namespace(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+        targets: &Targets<'_>,
+        session: &mut Session<'_>,
+    ) -> Result<(), Error> {
+        let Self { action, prefixes, hold_record, change } = *self;
+        let mut forecasts = Vec::new();
+        let mut resumed = None;
+        if action == FreezeAction::Resume {
+            forecasts = targets.forecast(action, session.out.now()).await;
+            // The operator may start a version at once, and the timeline must show its cause first.
+            let user = identity::look_up_user(cluster, session).await;
+            resumed = Some(decide(Action::Resumed, None, &user, session));
+        }
+
+        let Annotated { namespace, outcome, replaced } =
+            annotate_namespace(cluster, name, prefixes, action, hold_record, change.dry_run)
+                .await?;
+        print_result(&namespace, outcome, change, session)?;
+        let note = replaced.map(|record| format!("note: this replaces the freeze {record}"));
+        session.out.print_notes(note)?;
+        if outcome == UNCHANGED {
+            return Ok(());
+        }
+
+        // A freeze may be urgent, so it does not wait for its forecast.
+        if action != FreezeAction::Resume {
+            forecasts = targets.forecast(action, session.out.now()).await;
+        }
+        session.out.print_notes(forecasts)?;
+
+        if let Some(resumed) = resumed
+            && change.dry_run == DryRun::None
+        {
+            let warning = targets.record_resume(&resumed).await;
+            session.out.print_notes(warning)?;
+        }
+        Ok(())
+    }
 }
 
 /// Returns the namespaces of the targets. That includes the namespace `scope` even if it has no
@@ -124,25 +180,6 @@ fn resume_hint(scope: Option<&str>, flags: &ClusterFlags) -> String {
     format!("hint: {}", flags.kubectl(format!("release resume --all {scope}")))
 }
 
-/// Says that there are no targets, or which ones keep a hold of their own. Only a resume names
-/// those, because a freeze does not read the workloads.
-fn note_unaffected(
-    fleet: &Fleet,
-    prefix_flag: Option<&AnnotationPrefix>,
-    session: &mut Session<'_>,
-) -> Result<(), Error> {
-    if fleet.targets.is_empty() {
-        session.out.print_note("No targets found.")?;
-    }
-
-    let still_held = held_targets(fleet, prefix_flag);
-    if !still_held.is_empty() {
-        let names = still_held.join(", ");
-        session.out.print_note(format!("note: these keep their own hold: {names}"))?;
-    }
-    Ok(())
-}
-
 /// Returns each annotation prefix that the targets use, because two operators may read different
 /// ones. There is always at least one.
 fn prefixes_in_use(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<AnnotationPrefix> {
@@ -157,18 +194,6 @@ fn prefixes_in_use(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec
         prefixes.push(prefix_flag.cloned().unwrap_or_default());
     }
     prefixes
-}
-
-/// Returns the targets that have a hold of their own, as `NAMESPACE/NAME`.
-fn held_targets(fleet: &Fleet, prefix_flag: Option<&AnnotationPrefix>) -> Vec<String> {
-    let mut held = Vec::new();
-    for listed in &fleet.targets {
-        let target = &listed.target.value;
-        if listed.live().is_some_and(|live| live.is_held(&prefix_of(target, prefix_flag))) {
-            held.push(format!("{}/{}", target.namespace().unwrap_or_default(), target.name_any()));
-        }
-    }
-    held
 }
 
 /// Returns the namespaces that have the annotation `hold`.
@@ -230,7 +255,7 @@ async fn annotate_namespace(
     let needs_write = has_new_reason
         || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
     if !needs_write {
-        return Ok(Annotated { namespace: before, outcome: "unchanged", replaced: None });
+        return Ok(Annotated { namespace: before, outcome: UNCHANGED, replaced: None });
     }
 
     let mut records =
