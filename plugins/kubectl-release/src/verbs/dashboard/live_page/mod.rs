@@ -3,6 +3,9 @@
 //! As in `status --watch`, an event of a watch only triggers a new read. After a failed read, the
 //! page keeps what it had, but says that this is old.
 
+#[cfg(test)]
+mod tests;
+
 use std::{sync::Arc, time::Duration};
 
 use askama::Template;
