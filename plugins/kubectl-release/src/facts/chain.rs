@@ -31,7 +31,7 @@ use super::{
     plan::followed_containers,
     serving::serving_instead,
     snapshot::Snapshot,
-    state::{Assessment, State},
+    state::{Assessment, State, is_blocked_by_member},
 };
 use crate::print::Icon;
 
@@ -234,7 +234,7 @@ impl ChainInputs<'_> {
         }
     }
 
-    /// Whether a version has run, has been replaced, and is now blocked.
+    /// Whether a version has run, has been replaced, and is now blocked here or in the group.
     fn was_rolled_back(&self, version: &str) -> bool {
         let is_blocked = self.status.candidates.iter().any(|candidate| {
             candidate.tag == version && candidate.known_gate().is_some_and(is_block)
@@ -246,7 +246,7 @@ impl ChainInputs<'_> {
             .filter(|release| is_same_tag(tag(release), version))
             .filter_map(last_activation)
             .any(|activation| activation.end_time.is_some());
-        is_blocked && has_ended
+        (is_blocked || is_blocked_by_member(self.snapshot, version)) && has_ended
     }
 
     /// Returns text such as ` for 5m`, or nothing if the start is unknown.

@@ -132,6 +132,13 @@ impl WhyReport {
             report.add_row(&link.step.to_string(), link.icon, link.text);
         }
         report.add_automation(&automation::rows(snapshot), snapshot, session);
+        // The cause may be the block, or a newer version that waits. Neither says who went back.
+        if let Some(why) = &diagnosis.rollback_reason
+            && snapshot.group.is_some()
+            && !report.mentions(why)
+        {
+            report.add_row("rollback", Icon::Warn, why.clone());
+        }
         if let Some(upgrade) = UndoneUpgrade::find(snapshot, now)
             && !report.mentions(&upgrade.cause)
         {

@@ -24,6 +24,7 @@ use crate::{
             TroubledPod, has_rollout_problem, needs_name, note_message, selected_candidate,
             why_read_only,
         },
+        state::is_blocked_by_member,
         summary::find_true,
     },
     print::Icon,
@@ -316,7 +317,10 @@ fn from_rollback(evidence: &Evidence<'_>) -> Option<Cause> {
 /// if it has never run, or if the gate is a harmless one, such as a hold or a time window.
 fn waits_for_something_else(evidence: &Evidence<'_>) -> bool {
     let Some(candidate) = selected_candidate(evidence.status) else { return false };
-    if candidate.gate.is_none() {
+    // After a group's rollback, the block is on the member that led.
+    let waits_for_leader = candidate.known_gate() == Some(Gate::WaitingForGroup)
+        && is_blocked_by_member(evidence.snapshot, &candidate.tag);
+    if candidate.gate.is_none() || waits_for_leader {
         return false;
     }
 

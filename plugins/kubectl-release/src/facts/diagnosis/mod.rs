@@ -32,7 +32,7 @@ use super::{
     pod_findings::PodFindings,
     setup::{self, SetupProblem},
     snapshot::Snapshot,
-    state::explain_rollback,
+    state::{Leader, explain_rollback, has_led_group_back},
     summary::TargetSummary,
 };
 
@@ -41,7 +41,8 @@ pub struct Diagnosis {
     pub state: TargetSummary,
     /// Why the target is not simply running its newest version. It is `None` if all is well.
     pub cause: Option<Cause>,
-    /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits.
+    /// Why the target is `RolledBack`. That is also the cause, unless a newer version waits. The
+    /// member that has led its group back has a reason even if it is `Ready`.
     pub rollback_reason: Option<String>,
     /// A newer release that does not deploy unless somebody acts.
     pub stuck_release: Option<StuckRelease>,
@@ -71,9 +72,12 @@ impl Diagnosis {
         let live = snapshot.live(prefix);
         let pods = PodFindings::new(snapshot, prefix, now);
         let stuck_release = StuckRelease::from_status(status);
-        let rollback_reason = if state.reason == Some(TargetReadyReason::RolledBack) {
+        let is_rolled_back = state.reason == Some(TargetReadyReason::RolledBack);
+        let rollback_reason = if is_rolled_back {
             let why = explain_rollback(snapshot, &snapshot.members);
             Some(why.unwrap_or_else(|| state.message.clone()))
+        } else if has_led_group_back(snapshot) {
+            explain_rollback(snapshot, &snapshot.members)
         } else {
             None
         };
@@ -84,7 +88,7 @@ impl Diagnosis {
             status,
             state: &state,
             live: live.as_ref(),
-            rollback_reason: rollback_reason.as_deref(),
+            rollback_reason: rollback_reason.as_deref().filter(|_| is_rolled_back),
             stuck_release: stuck_release.as_ref(),
             pods: &pods,
             unready_pod: UnreadyPod::find(snapshot, now),
@@ -98,7 +102,8 @@ impl Diagnosis {
         let cause = cause::find(&evidence);
         let setup_problems = setup::find_problems(snapshot, prefix);
         let remarks = remark::collect(&evidence);
-        let Steps { next, retry } = steps::find(&evidence, cause.as_ref(), &setup_problems);
+        let Steps { next, retry } = steps_of_leader(&evidence, cause.as_ref(), &setup_problems)
+            .unwrap_or_else(|| steps::find(&evidence, cause.as_ref(), &setup_problems));
         let changes = find_changes(&evidence);
         let has_no_ready_pod = evidence.has_no_ready_pod();
         let doubt_about_block = evidence.doubtful_block().map(|(blocked, running)| {
@@ -125,6 +130,27 @@ impl Diagnosis {
     pub fn setup_faults(&self) -> impl Iterator<Item = &SetupProblem> {
         self.setup_problems.iter().filter(|problem| !problem.is_guess)
     }
+}
+
+/// The steps of the member that a target has followed back, unless the target has a problem of its
+/// own. Only that member knows what has failed, and which version it blocks.
+fn steps_of_leader(
+    evidence: &Evidence<'_>,
+    cause: Option<&Cause>,
+    setup: &[SetupProblem],
+) -> Option<Steps> {
+    let snapshot = evidence.snapshot;
+    let has_own_problem = snapshot.outage().is_some()
+        || evidence.is_in_trouble()
+        || setup.iter().any(|problem| !problem.is_guess);
+    if cause?.origin != CauseOrigin::Rollback || has_own_problem {
+        return None;
+    }
+
+    let leader = Leader::find(snapshot, &snapshot.members)?;
+    let Diagnosis { next_steps, retry, .. } =
+        Diagnosis::new(leader.member, evidence.prefix, evidence.now);
+    (!next_steps.is_empty()).then_some(Steps { next: next_steps, retry })
 }
 
 fn find_changes(evidence: &Evidence<'_>) -> Option<Changes> {

@@ -111,7 +111,7 @@ impl Scene {
         self.pod(&state, &json!({}), 0)
     }
 
-    fn annotated(mut self, name: &str, value: &str) -> Self {
+    pub(crate) fn annotated(mut self, name: &str, value: &str) -> Self {
         self.annotations[format!("belay.dev/{name}")] = value.into();
         self
     }

@@ -230,9 +230,9 @@ fn check_state(target: &TargetInputs<'_>, diagnosis: &Diagnosis) -> Finding {
         None => state.reason_text.clone(),
     };
     let details = match (&diagnosis.rollback_reason, cause) {
-        (Some(why), _) => why.clone(),
-        (None, Some(cause)) => cause.text(),
-        (None, None) => state.message.clone(),
+        (Some(why), _) if state.is_bad() => why.clone(),
+        (_, Some(cause)) => cause.text(),
+        (_, None) => state.message.clone(),
     };
     let message = if details.is_empty() { headline } else { format!("{headline}: {details}") };
     let finding = target.finding(Check::Summary, level, message);

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::{AnnotationPrefix, ReleaseTarget, target::TargetStatus};
+use belay_api::{
+    AnnotationPrefix, ReleaseTarget, annotations::AnnotationKey, target::TargetStatus,
+};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -65,6 +67,12 @@ impl ListedTarget {
         self.live.value()?.as_ref()
     }
 
+    /// The name of its group, if its workload was read and has one.
+    fn group(&self) -> Option<&str> {
+        let prefix_flag = None;
+        self.live()?.annotation(&prefix_of(&self.target.value, prefix_flag), AnnotationKey::Group)
+    }
+
     pub(crate) fn workload_name(&self) -> Option<NamespacedName> {
         let name = self.status()?.workload.as_ref()?.name.clone();
         Some(NamespacedName { namespace: self.target.value.namespace().unwrap_or_default(), name })
@@ -118,6 +126,19 @@ impl Fleet {
             listed.workload_name().is_some_and(|workload| workloads.contains(&workload))
         });
         targets.map(|listed| NamespacedName::from_object(&listed.target.value)).collect()
+    }
+
+    /// Returns the listed members of a target's group. There are none if it has no group.
+    pub fn members_of<'f>(
+        &'f self,
+        listed: &'f ListedTarget,
+    ) -> impl Iterator<Item = &'f ListedTarget> {
+        let group = listed.group();
+        self.targets.iter().filter(move |other| {
+            group.is_some()
+                && other.target.value.metadata.namespace == listed.target.value.metadata.namespace
+                && other.group() == group
+        })
     }
 
     /// Summarizes a target. Its state is `Unknown` while no operator updates its status.

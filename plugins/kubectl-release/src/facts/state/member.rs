@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use super::{Assessment, State};
+use super::{Assessment, State, rollback::has_followed};
 use crate::facts::snapshot::Snapshot;
 
 /// Another member that is in a bad state, and worse off than the target itself.
@@ -19,9 +19,15 @@ pub struct FailingMember {
 impl FailingMember {
     /// `own` is the state of the snapshot's target.
     pub fn find(snapshot: &Snapshot, own: State, now: Timestamp) -> Option<Self> {
-        let members = snapshot.group.as_ref()?.members.items().iter().map(|member| Self {
-            name: member.target.value.name_any(),
-            assessment: member.assess(&snapshot.lease, now),
+        let all = snapshot.group.as_ref()?.members.items();
+        let members = all.iter().filter_map(|member| {
+            let name = member.target.value.name_any();
+            let assessment = member.assess(&snapshot.lease, now);
+            // A member that has only followed another one back is not at fault.
+            let is_innocent = name != snapshot.name
+                && assessment.state == State::RolledBack
+                && all.iter().any(|leader| has_followed(member, leader));
+            (!is_innocent).then_some(Self { name, assessment })
         });
         let (itself, others): (Vec<_>, Vec<_>) =
             members.partition(|member| member.name == snapshot.name);

@@ -28,12 +28,12 @@ pub use self::{
     evidence::{PodCount, Readings},
     member::FailingMember,
     order::{Position, Urgency},
-    rollback::{Leader, explain_rollback},
+    rollback::{Leader, explain_rollback, has_led_group_back, is_blocked_by_member},
 };
 use super::{
     obstacle::{Reverted, has_rollout_problem, is_block, is_eligible, note_message},
     pod_findings::{PodFindings, describe_pod_cause},
-    snapshot::{ListedTarget, NamespacedName, Operators, Snapshot},
+    snapshot::{ListedTarget, Operators, Snapshot},
     summary::TargetSummary,
 };
 use crate::print::Icon;
@@ -164,11 +164,6 @@ impl Snapshot {
 impl ListedTarget {
     pub fn assess(&self, operators: &Operators, now: Timestamp) -> Assessment {
         assess(&self.readings(operators), now)
-    }
-
-    /// Where the target stands in a list.
-    pub fn position(&self, assessment: &Assessment) -> Position {
-        Position::new(NamespacedName::from_object(&self.target.value), assessment, self.status())
     }
 
     /// Whether its state or its line needs its pods.

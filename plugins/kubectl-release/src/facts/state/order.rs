@@ -1,9 +1,9 @@
 //! The order of a list of targets, in a terminal and on the dashboard: who needs a person first.
 
-use belay_api::target::TargetStatus;
+use jiff::Timestamp;
 
-use super::{Assessment, State};
-use crate::facts::snapshot::NamespacedName;
+use super::{Assessment, State, rollback::has_followed};
+use crate::facts::snapshot::{Fleet, ListedTarget, NamespacedName};
 
 /// How much a target needs a person, most first. The dashboard has a section for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,21 +47,41 @@ impl Urgency {
 pub struct Position {
     pub urgency: Urgency,
     state: State,
-    /// Whether the target has only followed its group back. The member that led has the block.
-    has_only_followed: bool,
-    target: NamespacedName,
+    /// The target's name, or that of the member behind which it stands.
+    name: NamespacedName,
+    /// The target's name, if it stands behind another member.
+    follower: Option<NamespacedName>,
 }
 
 impl Position {
-    /// A target that a pipeline deploys has no `status`.
-    pub fn new(
-        target: NamespacedName,
+    pub fn new(name: NamespacedName, assessment: &Assessment) -> Self {
+        Self { urgency: Urgency::of(assessment), state: assessment.state, name, follower: None }
+    }
+}
+
+impl Fleet {
+    /// Where a target stands in a list. A member that has only followed its group back needs no
+    /// more attention than the member that led, and so stands behind that one.
+    pub fn position(
+        &self,
+        listed: &ListedTarget,
         assessment: &Assessment,
-        status: Option<&TargetStatus>,
-    ) -> Self {
-        let state = assessment.state;
-        let has_only_followed =
-            state == State::RolledBack && status.is_some_and(|status| status.blocked.is_empty());
-        Self { urgency: Urgency::of(assessment), state, has_only_followed, target }
+        now: Timestamp,
+    ) -> Position {
+        let own = Position::new(NamespacedName::from_object(&listed.target.value), assessment);
+        if (own.urgency, own.state) != (Urgency::NeedsPerson, State::RolledBack) {
+            return own;
+        }
+        let Some(leader) = self.members_of(listed).find(|member| has_followed(listed, member))
+        else {
+            return own;
+        };
+
+        let name = NamespacedName::from_object(&leader.target.value);
+        let ahead = Position::new(name, &leader.assess(&self.operators, now));
+        if (ahead.urgency, ahead.state) < (own.urgency, own.state) {
+            return own;
+        }
+        Position { follower: Some(own.name), ..ahead }
     }
 }

@@ -3,7 +3,7 @@
 //! Such a member has done nothing wrong. The cause is in the Releases and Rollbacks of the member
 //! that went back first.
 
-use belay_api::{Release, Rollback};
+use belay_api::{Release, Rollback, reasons::TargetReadyReason, target::TargetStatus};
 use belay_engine::{
     advice::failure_sentence,
     history::{from_release_name, is_group_rollback, is_same_tag, last_activation, name, tag},
@@ -11,7 +11,8 @@ use belay_engine::{
 
 use crate::facts::{
     history::{HistoryEntry, describe_requester, previous_release, rollback_cause},
-    snapshot::Snapshot,
+    snapshot::{ListedTarget, Snapshot},
+    summary::TargetSummary,
 };
 
 /// The member that a target has followed back.
@@ -48,6 +49,43 @@ pub fn explain_rollback(snapshot: &Snapshot, members: &[Snapshot]) -> Option<Str
         }
         None => rollback_cause(snapshot),
     }
+}
+
+/// Whether the rest of the group has followed this target back. After a person's rollback, the
+/// target's own status does not say `RolledBack`, because nothing has failed.
+pub fn has_led_group_back(snapshot: &Snapshot) -> bool {
+    let members = &snapshot.members;
+    let followers = members.iter().filter(|member| is_rolled_back(member.status()));
+    let mut leaders = followers.filter_map(|follower| Leader::find(follower, members));
+    leaders.any(|leader| leader.member.name == snapshot.name)
+}
+
+/// Whether another member of the target's group blocks a version.
+pub fn is_blocked_by_member(snapshot: &Snapshot, version: &str) -> bool {
+    let others = snapshot.members.iter().filter(|member| member.name != snapshot.name);
+    let mut blocks = others.filter_map(Snapshot::status).flat_map(|status| &status.blocked);
+    blocks.any(|block| is_same_tag(&block.from, version))
+}
+
+/// Whether one member of a group has only followed another one back. A list has no histories, but
+/// only the member that led has the block.
+pub(super) fn has_followed(follower: &ListedTarget, leader: &ListedTarget) -> bool {
+    is_rolled_back(follower.status())
+        && !follower.status().is_some_and(has_block_of_rollback)
+        && leader.status().is_some_and(has_block_of_rollback)
+}
+
+fn is_rolled_back(status: Option<&TargetStatus>) -> bool {
+    TargetSummary::from_status(status).reason == Some(TargetReadyReason::RolledBack)
+}
+
+/// Whether a block may come from the rollback to the running version.
+fn has_block_of_rollback(status: &TargetStatus) -> bool {
+    let running = status.current.as_ref().and_then(|current| current.tag.as_deref());
+    status.blocked.iter().any(|block| match (&block.to, running) {
+        (Some(destination), Some(running)) => is_same_tag(destination, running),
+        _ => true,
+    })
 }
 
 /// Says why a member has left a version, unless it has only followed too.

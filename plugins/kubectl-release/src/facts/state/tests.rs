@@ -9,7 +9,7 @@ use rstest::rstest;
 use super::*;
 use crate::facts::{
     diagnosis::tests::{NOW, Scene, at},
-    snapshot::{Fact, Snapshot, UnknownReason},
+    snapshot::{Fact, NamespacedName, Snapshot, UnknownReason},
 };
 
 /// Gives the workload these counts. One of its pods may be unavailable.
@@ -119,7 +119,7 @@ fn a_pod_that_fails_for_a_known_cause_needs_a_person_whatever_else_waits(
     let assessment = assessed(&snapshot);
 
     let target = NamespacedName::try_from(snapshot.qualified_name()).unwrap();
-    let urgency = Position::new(target, &assessment, snapshot.status()).urgency;
+    let urgency = Position::new(target, &assessment).urgency;
     assert_eq!((assessment.state, urgency), (State::Failing, Urgency::NeedsPerson));
     assert!(assessment.line.starts_with("pod cart-1"), "{}", assessment.line);
 }

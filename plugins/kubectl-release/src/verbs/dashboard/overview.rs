@@ -189,7 +189,7 @@ impl TargetRow {
             next: next.filter(|next| *next != version),
             version,
             message: words::sentence(line.trim_end_matches("; ")),
-            position: listed.position(&assessment),
+            position: data.fleet.position(listed, &assessment, options.now),
             since: since.map(|since| Moment::new(since, options)),
             assessment,
         }
@@ -202,7 +202,7 @@ impl TargetRow {
             line => words::sentence(line),
         };
         let since = active.time.map(|when| Moment::new(when, options));
-        let position = Position::new(target.clone(), &assessment, None);
+        let position = Position::new(target.clone(), &assessment);
         Self { target, assessment, position, version: active.tag, next: deploying, message, since }
     }
 
@@ -218,6 +218,7 @@ impl TargetRow {
 #[cfg(test)]
 pub(super) mod tests {
     use belay_api::{AnnotationPrefix, reasons::TargetReadyReason, target::Note};
+    use rstest::rstest;
     use serde_json::json;
 
     use super::{super::target_page::tests::options, *};
@@ -238,14 +239,23 @@ pub(super) mod tests {
         ListedTarget { live, ..ListedTarget::new(target) }
     }
 
-    #[test]
-    fn the_member_that_led_a_rollback_comes_before_the_one_that_followed() {
-        let follower =
-            Scene::new(TargetReadyReason::RolledBack).candidate("v2", Some(Gate::WaitingForGroup));
-        let mut leader = Scene::new(TargetReadyReason::RolledBack);
-        let block = json!({ "from": "v2", "reason": "RolloutFailed" });
+    #[rstest]
+    #[case::after_a_failure(TargetReadyReason::RolledBack, ["worker", "api", "cart"])]
+    #[case::after_a_persons_rollback(TargetReadyReason::Ready, ["cart", "worker", "api"])]
+    #[case::with_a_hold(TargetReadyReason::Held, ["cart", "worker", "api"])]
+    fn the_member_that_led_a_rollback_comes_before_the_one_that_followed(
+        #[case] state_of_leader: TargetReadyReason,
+        #[case] expected: [&str; 3],
+    ) {
+        let member =
+            |state, gate| Scene::new(state).annotated("group", "shop").candidate("v2", Some(gate));
+        let follower = member(TargetReadyReason::RolledBack, Gate::WaitingForGroup);
+        let mut leader = member(state_of_leader, Gate::Blocked);
+        let block = json!({ "from": "v2", "to": "v0.4.0", "reason": "RolledBack" });
         leader.status.blocked.push(serde_json::from_value(block).unwrap());
-        let targets = vec![listed("api", &follower), listed("worker", &leader)];
+        let outsider = Scene::new(TargetReadyReason::Ready).note(Note::Withdrawn, "words");
+        let targets =
+            vec![listed("api", &follower), listed("cart", &outsider), listed("worker", &leader)];
         let fleet = Fleet { targets, ..Fleet::default() };
 
         let overview =
@@ -253,7 +263,7 @@ pub(super) mod tests {
 
         let rows = overview.sections.iter().flat_map(|section| &section.rows);
         let rows: Vec<_> = rows.map(|row| (&*row.target.name, row.next.as_deref())).collect();
-        assert_eq!(rows, [("worker", None), ("api", None)]);
+        assert_eq!(rows, expected.map(|name| (name, None)));
     }
 
     #[test]

@@ -112,7 +112,7 @@ pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOpt
 
     let mut targets: Vec<_> = fleet.targets.iter().collect();
     targets.sort_by_cached_key(|listed| {
-        listed.position(&listed.assess(&fleet.operators, options.now))
+        fleet.position(listed, &listed.assess(&fleet.operators, options.now), options.now)
     });
     for listed in targets {
         table.push_row(row_cells(fleet, listed, options).into_iter().skip(hidden_columns));
@@ -245,10 +245,11 @@ pub(super) fn row_cells(
     };
     let assessment = listed.assess(&fleet.operators, options.now);
     let icon = assessment.state.icon();
+    // The member that a person has rolled back only waits, and its block does not say why.
+    let went_back = assessment.state == State::RolledBack
+        || (assessment.state == State::Waiting && listed.details.rollback_cause.is_some());
     let message = match waiting {
-        _ if assessment.state.is_about_pods() || assessment.state == State::RolledBack => {
-            assessment.line
-        }
+        _ if assessment.state.is_about_pods() || went_back => assessment.line,
         Some(version) if !summary.is_bad() => version.line,
         _ => summary.sentence(),
     };

@@ -96,6 +96,16 @@ impl PageInputs<'_> {
             }
         }
 
+        // A block says where the target went, but not who asked for that, or why.
+        if let Some(why) = &diagnosis.rollback_reason
+            && let Some(CauseOrigin::Candidate { gate: Some(Gate::Blocked), .. }) =
+                cause.map(|cause| &cause.origin)
+            && state == State::Waiting
+        {
+            text.say(why, said);
+            return text;
+        }
+
         // The heading and the buttons say all about an approval.
         if let Some(cause) = cause.filter(|cause| !is_approval(&cause.origin)) {
             text.say(&cause.message, said);
@@ -124,7 +134,7 @@ impl PageInputs<'_> {
         text
     }
 
-    /// A member that has only followed its group gets the cause and the steps of the one that led.
+    /// A member that has only followed its group gets a link to the one that led.
     fn describe_rollback(
         &self,
         diagnosis: &Diagnosis,
@@ -139,7 +149,6 @@ impl PageInputs<'_> {
         text.say(why.as_deref().unwrap_or(&assessment.line), said);
 
         if let Some(Leader { member, .. }) = Leader::find(self.snapshot, members) {
-            text.steps = self.steps(&Diagnosis::new(member, &self.prefix, self.options.now));
             text.member = Some(NamespacedName { name: member.name.clone(), ..self.target_id() });
         }
         let cause = diagnosis.cause.as_ref();
@@ -175,10 +184,8 @@ impl PageInputs<'_> {
         let origin = diagnosis.cause.as_ref().map(|cause| &cause.origin);
 
         let mut warnings = Vec::new();
-        if assessment.state != State::RolledBack
-            && let Some(reason) = &diagnosis.rollback_reason
-        {
-            warnings.push(explain_rollback(snapshot, &snapshot.members).unwrap_or(reason.clone()));
+        if assessment.state != State::RolledBack {
+            warnings.extend(diagnosis.rollback_reason.clone());
         }
         if origin != Some(&CauseOrigin::Stall) {
             let unclear = diagnosis.stuck_release.iter().filter(|stuck| stuck.gated.is_none());
