@@ -1,5 +1,6 @@
 //! The dashboard in headless Chromium.
 
+mod pictures;
 mod script;
 mod state;
 mod webdriver;

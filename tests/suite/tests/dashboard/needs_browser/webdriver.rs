@@ -8,6 +8,7 @@ use belay_testkit::{
     process::{Process, free_port},
     wait,
 };
+use data_encoding::BASE64;
 use reqwest::Client;
 use serde_json::{Value, json};
 
@@ -97,19 +98,42 @@ impl Browser {
 
     /// Checks that nothing is off the screen at 320 pixels. A window cannot be that narrow.
     pub(super) async fn fits_a_phone(&self) -> Result<()> {
-        let emulate = async |command: &str, params: Value| {
-            let command = format!("Emulation.{command}DeviceMetricsOverride");
-            self.send("goog/cdp/execute", json!({ "cmd": command, "params": params })).await
-        };
-        let phone = json!({ "width": 320, "height": 900, "deviceScaleFactor": 1, "mobile": false });
-        emulate("set", phone).await?;
+        self.emulate(Some([320, 900])).await?;
         let width = self.evaluate("document.documentElement.scrollWidth").await?;
-        emulate("clear", json!({})).await?;
+        self.emulate(None).await?;
         ensure!(
             width.as_u64().is_some_and(|width| width <= 320),
             "the page is {width} pixels wide"
         );
         Ok(())
+    }
+
+    /// Returns a PNG of the whole page, at this width.
+    pub(super) async fn screenshot(&self, width: u64) -> Result<Vec<u8>> {
+        // The browser lays out only the rows in sight, so the first window must have room for all.
+        self.emulate(Some([width, 5000])).await?;
+        let capture = json!({ "cmd": "Page.captureScreenshot", "params": {} });
+        self.send("goog/cdp/execute", capture.clone()).await?;
+        let height = self.evaluate("document.body.offsetHeight").await?;
+        self.emulate(Some([width, height.as_u64().context("no height")?])).await?;
+
+        let picture = self.send("goog/cdp/execute", capture).await?;
+        self.emulate(None).await?;
+        Ok(BASE64.decode(picture["data"].as_str().context("no picture")?.as_bytes())?)
+    }
+
+    /// Gives the page a width and a height, or those of the window again.
+    async fn emulate(&self, size: Option<[u64; 2]>) -> Result<()> {
+        let command = match size {
+            Some([width, height]) => json!({
+                "cmd": "Emulation.setDeviceMetricsOverride",
+                "params": {
+                    "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false,
+                },
+            }),
+            None => json!({ "cmd": "Emulation.clearDeviceMetricsOverride", "params": {} }),
+        };
+        self.send("goog/cdp/execute", command).await.map(drop)
     }
 
     pub(super) async fn evaluate(&self, expression: &str) -> Result<Value> {
