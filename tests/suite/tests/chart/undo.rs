@@ -181,7 +181,10 @@ async fn a_lent_image_is_explained_updated_and_left_like_any_other() -> Result<(
     let owners = story.plugin("owners deploy/web --path image --expect belay-operator").await?;
     ensure!(owners.contains("Helm owns it for now") && !owners.contains("nested"), "{owners}");
     let doctor = story.plugin("doctor web").await?;
-    ensure!(doctor.contains("for now, so that Helm can undo") && !doctor.contains("overwritten"), "{doctor}");
+    ensure!(
+        doctor.contains("for now, so that Helm can undo") && !doctor.contains("overwritten"),
+        "{doctor}"
+    );
 
     story.update("1.0.2").await?;
     for _ in 0..2 {

@@ -8,7 +8,10 @@ use belay_suite::{
     guide::{bed::Bed, session::top},
     helms::Major,
 };
-use belay_testkit::cluster::{Options, PrivateCluster};
+use belay_testkit::{
+    cluster::{Options, PrivateCluster},
+    exhaustive,
+};
 use futures::{StreamExt as _, stream};
 use rstest::rstest;
 
@@ -145,19 +148,33 @@ async fn only_what_helm_could_not_undo_is_refused(
     Ok(())
 }
 
+/// Changes that `belay` treats like another one, so that the printed steps are the same.
+const REPETITIONS: [&str; 5] = [
+    "--set=noInit=true",
+    "--set=container=main",
+    "--set=stopped=true --force-conflicts",
+    "--set=removed=cache",
+    "--server-side=false --force-replace",
+];
+
 /// Plays `careful.md` for each change, with the real operator.
 #[rstest]
 #[case::refusals(FLAGS[2])]
 #[case::ways_back(FLAGS[0])]
 #[case::exhaustive_without_strict(FLAGS[1])]
 #[tokio::test]
-async fn the_printed_steps_work_and_the_next_release_deploys(#[case] flags: &str) -> Result<()> {
+async fn the_printed_steps_work_and_the_next_release_deploys(
+    #[case] flags: &str,
+    #[values(false, exhaustive(true))] is_repetition: bool,
+) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = &Bed::installed_in(private.cluster, &[]).await?;
     let start = &fs::read_to_string(top("tests/suite/tests/guide/stories/start.md"))?;
     let chart = &format!("```yaml file=all.yaml\n{CHART}```");
 
-    let stories = CHANGES.iter().enumerate().map(async |(row, (_, change))| {
+    let changes =
+        CHANGES.iter().filter(|(_, change)| REPETITIONS.contains(change) == is_repetition);
+    let stories = changes.enumerate().map(async |(row, (_, change))| {
         let given = format!("```console\n$ pipeline='{flags}' change='{change}'\n```");
         let parts = [start, chart, &given, include_str!("careful.md")];
         let played = bed.play_parts(&format!("careful-{row}"), &parts, Major::Four, "").await;
