@@ -49,6 +49,6 @@ pub enum Outlook {
     /// Belay tries it again at this time.
     Retry(Timestamp),
     /// It may not be to blame, but Belay does not try it again by itself.
-    NeedsAttention,
+    NeedsPerson,
     Blocked,
 }

@@ -159,7 +159,7 @@ fn describe_outlook(version: &str, outlook: Outlook, now: Timestamp) -> String {
             let wait = Duration::from_secs(seconds.next_multiple_of(60).max(60));
             format!("Belay tries {version} again in {wait}, at {}", format_time(time))
         }
-        Outlook::NeedsAttention => {
+        Outlook::NeedsPerson => {
             format!("Belay does not try {version} again until a person allows it")
         }
         Outlook::Blocked => format!("{version} stays blocked"),

@@ -162,7 +162,7 @@ impl Wording<'_> {
                     "is still rolling out or is crashing"
                 };
                 let version = shorten_hash(version);
-                format!("the version that belay keeps, {version}, {state}, so --wait may fail")
+                format!("its version {version} {state}, so --wait may fail")
             }
             Harm::FirstUpdateWaits { why: WhyWaiting::Job(job) } => {
                 format!("its first update waits, because {job} may be a migration")

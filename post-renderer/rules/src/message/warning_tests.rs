@@ -12,11 +12,12 @@ use crate::{
     by_hand::Setting,
     history::UnknownPrevious,
     problem::{
-        Difference, FieldHarm, FieldWay, HelmRelease, ImageReturn, ImageWay, Purpose, Revision,
-        RollbackHarm, RollbackWay, RunHarm, RunWay, SetImage, Way, merge,
+        Difference, FieldHarm, FieldWay, HelmRelease, ImageReturn, ImageWay, Past, Place, Purpose,
+        Revision, RollbackHarm, RollbackWay, RunHarm, RunWay, SetImage, Way, WhyWaiting, merge,
     },
     replicas,
     rollback::{LossCause, RemovedWorkload, report_kept_workloads},
+    rollout::Rollout,
 };
 
 const WEB: ObjectName<'_> = ObjectName { kind: "Deployment", namespace: "shop", name: "web" };
@@ -171,6 +172,34 @@ fn images() -> Vec<Problem> {
     ]
 }
 
+/// What becomes of the chart's versions, and what the operator will not update.
+fn reviews() -> Vec<Problem> {
+    let version = || "4.2.0".to_owned();
+    let worker = || Place::Workload(WORKER.to_string());
+    let accepted = |is_rollback, skipped_migration| Harm::Accepted {
+        versions: versions(),
+        is_rollback,
+        skipped_migration,
+    };
+
+    let harms = [
+        Harm::Overridden { versions: versions(), past: Past::RolledBack, doubt: None },
+        Harm::NotAccepted { versions: versions() },
+        accepted(true, None),
+        accepted(false, Some("migrate".to_owned())),
+        Harm::UnreadyVersion { version: version(), rollout: Rollout::LacksPods },
+        Harm::UnreadyVersion { version: version(), rollout: Rollout::Unfinished },
+        Harm::FirstUpdateWaits { why: WhyWaiting::Job("the Job schema".to_owned()) },
+        Harm::MissingRepo,
+        Harm::NeverFollowed { kind: "DaemonSet".to_owned() },
+        Harm::Ungrouped { workloads: vec![WORKER.to_string()] },
+        Harm::LeftOut { places: vec![worker()] },
+        Harm::OutOfReach { places: vec![worker()] },
+        Harm::Skew { version: version(), others: vec![(worker(), "4.5.0".to_owned())] },
+    ];
+    harms.map(|harm| Problem::new(WEB, harm, Vec::new())).into()
+}
+
 fn rollbacks() -> Vec<Problem> {
     use RollbackHarm as Meets;
 
@@ -305,6 +334,7 @@ fn all_cases() -> Vec<(&'static str, Applier, Vec<Problem>)> {
     vec![
         ("fields", Applier::Helm, fields()),
         ("images", Applier::Helm, images()),
+        ("versions", Applier::Helm, reviews()),
         ("rollbacks", Applier::Helm, rollbacks()),
         ("options and input", Applier::Helm, runs()),
         (ERRORS, Applier::Helm, errors()),

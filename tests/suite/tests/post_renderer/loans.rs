@@ -105,7 +105,7 @@ const NEEDS_THE_FLAG: Step = Warns("if you need to undo this upgrade");
 #[case::during_a_rollout(&[
     Upgrade("5 stuck", DEFAULT, "till:2.0.0/5"), Kubectl("wait deployment/till --for=condition=Progressing"), UPDATE,
     Upgrade("7 stuck", "--post-renderer belay --post-renderer-args=--strict --wait=legacy --dry-run=server", "till:2.1.0/5"),
-    Warns("the version that belay keeps, 2.1.0, is still rolling out"),
+    Warns("its version 2.1.0 is still rolling out"),
     // Whether this one hints at the rollout depends on times that have only whole seconds.
     Upgrade("7 stuck", STRICT, "till:2.1.0/7"), LENT, UNDO, Live("till:2.0.0/5"),
 ])]

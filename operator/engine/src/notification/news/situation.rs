@@ -101,7 +101,7 @@ impl NotifiedTarget<'_> {
         let block = Block::from_release(release, &self.settings.prefix)?;
         match block.until {
             Some(until) => (self.now < until).then_some(Outlook::Retry(until)),
-            None if block.needs_person() => Some(Outlook::NeedsAttention),
+            None if block.needs_person() => Some(Outlook::NeedsPerson),
             None => Some(Outlook::Blocked),
         }
     }
