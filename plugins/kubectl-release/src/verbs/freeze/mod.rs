@@ -84,14 +84,19 @@ pub(super) async fn run(
         }
     };
 
-    let run = Run { action, prefixes: &prefixes, hold_record: hold_record.as_deref(), change };
+    let namespace_change = NamespaceChange {
+        action,
+        prefixes: &prefixes,
+        hold_record: hold_record.as_deref(),
+        change,
+    };
     let mut exit = Exit::Done;
     let mut any_succeeded = false;
     let mut still_held = Vec::new();
     for namespace in &namespaces {
         let targets = Targets::new(&cluster, &fleet, namespace, prefix_flag.as_ref());
         // The future is boxed because it is large.
-        match Box::pin(run.in_namespace(&cluster, namespace, &targets, session)).await {
+        match Box::pin(namespace_change.make(&cluster, namespace, &targets, session)).await {
             Ok(()) => any_succeeded = true,
             Err(error) => exit = print_error(&error, session)?,
         }
@@ -113,15 +118,15 @@ pub(super) async fn run(
 }
 
 /// What the command does in each namespace.
-struct Run<'a> {
+struct NamespaceChange<'a> {
     action: FreezeAction<'a>,
     prefixes: &'a [AnnotationPrefix],
     hold_record: Option<&'a str>,
     change: &'a ChangeArgs,
 }
 
-impl Run<'_> {
-    async fn in_namespace(
+impl NamespaceChange<'_> {
+    async fn make(
         &self,
         cluster: &Cluster,
         name: &str,
