@@ -4,8 +4,8 @@
 //! Allowing a version removes its rejection, and a resume only removes annotations. Somebody who
 //! later asks why a version started needs to know of both. Only the timeline reads this.
 //!
-//! The end of a freeze gets no entry, and neither does a resume by a person who may not patch
-//! Releases.
+//! The end of a freeze counts as a resume of each target that has no hold of its own. A person who
+//! may not patch Releases leaves no entry.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 use jiff::Timestamp;
