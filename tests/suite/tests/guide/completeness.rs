@@ -92,14 +92,17 @@ fn what_is_supported_is_what_tests_run_against() -> Result<()> {
         row.with_context(|| format!("no row {of}"))
     };
     let default = Components::for_kubernetes(Some(belay_components::DEFAULT_KUBERNETES))?;
+    let newest = Components::for_kubernetes(Some("source"))?;
     for (of, component) in [
         ("Kubernetes", Component::Kubernetes),
         ("Helm 3", Component::Helm3),
         ("Helm 4", Component::Helm4),
         ("KEDA", Component::Keda),
     ] {
-        let version = default.version(component)?.replace('v', "");
-        ensure!(row(of)?.ends_with(&format!("| {version} |")), "{}, not {version}", row(of)?);
+        let mut versions = vec![default.version(component)?, newest.version(component)?];
+        versions.dedup();
+        let versions = versions.join(" and ").replace('v', "");
+        ensure!(row(of)?.ends_with(&format!("| {versions} |")), "{}, not {versions}", row(of)?);
     }
     for (of, file, before, after) in [
         ("Kubernetes", "charts/belay/Chart.yaml", "kubeVersion: \">=", ".0-0\""),
