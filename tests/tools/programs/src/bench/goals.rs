@@ -160,6 +160,12 @@ pub const FIGURES: [Figure; 66] = [
         at_most: 6.0,
         measure: Measure::Milliseconds(post_renderer::one_target_cpu),
     },
+    // For ten times the workloads.
+    Figure {
+        name: "post-renderer/cpu-growth",
+        at_most: 12.0,
+        measure: Measure::Times(post_renderer::cpu_growth),
+    },
     // The measurement fails if `belay` opens any connection.
     Figure {
         name: "post-renderer/no-target-cpu",
@@ -269,6 +275,11 @@ pub const FIGURES: [Figure; 66] = [
         name: "plugin/outdated-memory-100",
         at_most: 50.0,
         measure: Measure::Mebibytes(|| outdated::peak_memory(100)),
+    },
+    Figure {
+        name: "plugin/outdated-cpu-growth",
+        at_most: 12.0,
+        measure: Measure::Times(outdated::cpu_growth),
     },
     Figure {
         name: "plugin/outdated-crowded",

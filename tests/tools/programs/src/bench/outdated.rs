@@ -50,6 +50,13 @@ pub fn peak_memory(repositories: usize) -> Result<Vec<f64>> {
     Ok(vec![u32::try_from(usage.peak)?.into()])
 }
 
+/// The CPU time for 100 repositories, relative to that for 10.
+pub fn cpu_growth() -> Result<Vec<f64>> {
+    let (many, _) = scan(100, None)?;
+    let (few, _) = scan(10, None)?;
+    Ok(vec![many.cpu.div_duration_f64(few.cpu)])
+}
+
 pub fn requests(repositories: usize) -> Result<Vec<f64>> {
     let (_, load) = scan(repositories, None)?;
     Ok(vec![load.requests.into()])

@@ -47,6 +47,19 @@ pub fn one_target_cpu() -> Result<Vec<Duration>> {
     samples(&belay, |usage| usage.cpu, RUNS)
 }
 
+/// CPU time of a run with 500 targets, relative to one with 50.
+pub fn cpu_growth() -> Result<Vec<f64>> {
+    const GROWTH_RUNS: usize = 11;
+    let cpu_times = |targets: usize| {
+        let size = Size { documents: targets, bytes: 0 };
+        let (_bed, _, belay) = with_targets(size, targets)?;
+        samples(&belay, |usage| usage.cpu, GROWTH_RUNS)
+    };
+
+    let pairs = cpu_times(500)?.into_iter().zip(cpu_times(50)?);
+    Ok(pairs.map(|(many, few)| many.div_duration_f64(few)).collect())
+}
+
 /// CPU time of a run without targets. Fails if belay connects to the server in its kubeconfig.
 pub fn no_target_cpu() -> Result<Vec<Duration>> {
     let workspace = Workspace::new()?;
