@@ -15,7 +15,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::{
-    guard::{BELAY_TIMEOUT, DENY_AND_MUTATE, guarded},
+    guard::{BELAY_TIMEOUT, DENY_AND_MUTATE, guarded, serves_mutating_policies},
     story::{Story, Way},
 };
 
@@ -114,6 +114,8 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
     ];
 
     let bed = guarded(guard).await?;
+    let mutates = guard == DENY_AND_MUTATE || serves_mutating_policies(&bed).await?;
+
     for (number, ((key, value), before, write, after, outcome)) in rows.into_iter().enumerate() {
         let annotations = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r", *key: value });
         let send = async |(words, is_checked): (&str, bool), tag: &str| {
@@ -139,7 +141,7 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
         if outcome == Refused {
             ensure!(ended.stderr.contains(MESSAGE), "row {number}: {ended:?}");
         } else {
-            let is_kept = outcome == Undo && guard == DENY_AND_MUTATE;
+            let is_kept = outcome == Undo && mutates;
             let tag = if is_kept { before } else { after };
             assert_eq!(ended.stdout, format!("host:5000/web:{tag}"), "row {number}: {ended:?}");
         }

@@ -49,6 +49,12 @@ pub(crate) async fn guarded(mode: &str) -> Result<Bed> {
     Ok(bed)
 }
 
+/// From Kubernetes 1.36 on, every cluster does. The mode `deny` then keeps the image in an undo.
+pub(crate) async fn serves_mutating_policies(bed: &Bed) -> Result<bool> {
+    let resources = kubectl(bed, &["api-resources", "--api-group=admissionregistration.k8s.io"]);
+    Ok(resources.await?.contains("MutatingAdmissionPolicy"))
+}
+
 /// An API server answers slowly while it compiles the admission policies of other tests.
 pub(crate) const BELAY_TIMEOUT: &str = "50s";
 

@@ -5,7 +5,10 @@ use anyhow::{Result, ensure};
 use belay_suite::{guard::MESSAGE, operator::support::target};
 use rstest::rstest;
 
-use crate::story::{Story, Way};
+use crate::{
+    guard::serves_mutating_policies,
+    story::{Story, Way},
+};
 
 const ACCEPT: &str = "--post-renderer-args=--accept-image";
 const STRICT: &str = "--post-renderer-args=--strict";
@@ -65,7 +68,9 @@ impl Story {
                 self.helm("upgrade web CHART BELAY --atomic --set=fails=post-upgrade").await?;
             ensure!(ended.stderr.contains("has been rolled back"), "{ended:?}");
         }
-        assert_eq!(self.bed.live("web").await?, self.bed.image("1.0.0"));
+        let expected = if serves_mutating_policies(&self.bed).await? { tag } else { "1.0.0" };
+        let live = self.bed.live("web").await?;
+        assert_eq!(live.split('@').next(), Some(&*self.bed.image(expected)));
         self.says("upgrade web CHART BELAY --atomic --set=motd=new").await?;
 
         self.start_operator()?;
