@@ -7,7 +7,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 66] = [
+pub const FIGURES: [Figure; 68] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
