@@ -6,8 +6,6 @@
 
 use std::fmt::Write as _;
 
-use serde_json::json;
-
 pub const CHART_TAG: &str = "2.0.0";
 
 /// The tag that the operator has rolled out.
@@ -100,8 +98,12 @@ pub fn rolled(index: usize) -> String {
 
 /// The lines that `belay` adds to a target when it runs without Helm.
 fn added_annotations(index: usize) -> String {
-    let image = format!("{}:{CHART_TAG}", repository(index));
-    let piped = json!({ "images": { "app": image }, "replicas": 2 }).to_string();
+    let images = [
+        format!(r#""app":"{}:{CHART_TAG}""#, repository(index)),
+        r#""proxy":"registry.example/acme/proxy:0.9.2""#.to_owned(),
+        r#""init:migrate":"registry.example/acme/migrate:1.3.0""#.to_owned(),
+    ];
+    let piped = format!(r#"{{"images":{{{}}},"replicas":2}}"#, images.join(","));
     format!("    belay.dev/checked: no-hook\n    belay.dev/piped: {piped:?}\n")
 }
 
