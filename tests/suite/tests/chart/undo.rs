@@ -63,14 +63,14 @@ impl Story {
 
     async fn retries_while_the_operator_is_down(&mut self, tag: &str) -> Result<()> {
         self.stop_operator().await?;
+        let running = self.bed.live("web").await?;
         for _ in 0..2 {
             let ended =
                 self.helm("upgrade web CHART BELAY --atomic --set=fails=post-upgrade").await?;
             ensure!(ended.stderr.contains("has been rolled back"), "{ended:?}");
         }
-        let expected = if serves_mutating_policies(&self.bed).await? { tag } else { "1.0.0" };
-        let live = self.bed.live("web").await?;
-        assert_eq!(live.split('@').next(), Some(&*self.bed.image(expected)));
+        let kept = serves_mutating_policies(&self.bed).await?.then_some(running);
+        assert_eq!(self.bed.live("web").await?, kept.unwrap_or_else(|| self.bed.image("1.0.0")));
         self.says("upgrade web CHART BELAY --atomic --set=motd=new").await?;
 
         self.start_operator()?;
