@@ -67,15 +67,19 @@ impl ListedTarget {
         self.live.value()?.as_ref()
     }
 
+    pub(crate) fn namespace(&self) -> &str {
+        self.target.value.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
     /// The name of its group, if its workload was read and has one.
-    fn group(&self) -> Option<&str> {
+    pub(crate) fn group(&self) -> Option<&str> {
         let prefix_flag = None;
         self.live()?.annotation(&prefix_of(&self.target.value, prefix_flag), AnnotationKey::Group)
     }
 
     pub(crate) fn workload_name(&self) -> Option<NamespacedName> {
         let name = self.status()?.workload.as_ref()?.name.clone();
-        Some(NamespacedName { namespace: self.target.value.namespace().unwrap_or_default(), name })
+        Some(NamespacedName { namespace: self.namespace().to_owned(), name })
     }
 
     pub(crate) fn helm_release_name(&self) -> Option<NamespacedName> {
@@ -83,7 +87,7 @@ impl ListedTarget {
         let name = live.helm_release()?.to_owned();
         let namespace = match live.annotations.get(RELEASE_NAMESPACE) {
             Some(namespace) => namespace.clone(),
-            None => self.target.value.namespace().unwrap_or_default(),
+            None => self.namespace().to_owned(),
         };
         Some(NamespacedName { namespace, name })
     }
@@ -128,19 +132,6 @@ impl Fleet {
         targets.map(|listed| NamespacedName::from_object(&listed.target.value)).collect()
     }
 
-    /// Returns the listed members of a target's group. There are none if it has no group.
-    pub fn members_of<'f>(
-        &'f self,
-        listed: &'f ListedTarget,
-    ) -> impl Iterator<Item = &'f ListedTarget> {
-        let group = listed.group();
-        self.targets.iter().filter(move |other| {
-            group.is_some()
-                && other.target.value.metadata.namespace == listed.target.value.metadata.namespace
-                && other.group() == group
-        })
-    }
-
     /// Summarizes a target. Its state is `Unknown` while no operator updates its status.
     pub fn summary(&self, listed: &ListedTarget) -> TargetSummary {
         match self.operators.outage(listed.status()) {
@@ -159,23 +150,29 @@ pub struct Group {
 }
 
 impl Group {
-    /// Names the members other than `target`, for a sentence. Returns `None` if there are none.
+    /// Names the members other than `target` and the group, for a sentence. Returns `None` if there
+    /// are no others.
     pub fn describe_others(&self, target: &str) -> Option<String> {
-        let group = &self.name;
+        let others = self.list_others(target)?;
+        if self.members.value().is_none() {
+            return Some(others);
+        }
+        Some(format!("{others} (group {})", self.name))
+    }
+
+    /// Lists the members other than `target`, or says why they are unknown.
+    pub fn list_others(&self, target: &str) -> Option<String> {
         let members = match self.members.as_result() {
             Ok(members) => members,
             Err(why) => {
                 let why = why.describe();
-                return Some(format!("the rest of the group {group} (unknown: {why})"));
+                return Some(format!("the rest of the group {} (unknown: {why})", self.name));
             }
         };
 
         let names = members.iter().map(|member| member.target.value.name_any());
         let others: Vec<_> = names.filter(|name| name != target).collect();
-        if others.is_empty() {
-            return None;
-        }
-        Some(format!("{} (group {group})", others.join(", ")))
+        if others.is_empty() { None } else { Some(others.join(", ")) }
     }
 }
 

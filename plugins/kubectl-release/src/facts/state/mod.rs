@@ -27,7 +27,7 @@ use self::words::{describe_conditions, describe_waiting_version};
 pub use self::{
     evidence::{PodCount, Readings},
     member::FailingMember,
-    order::{Position, Urgency},
+    order::{ListOrder, Position, Urgency},
     rollback::{Leader, explain_rollback, has_led_group_back, is_blocked_by_member},
 };
 use super::{

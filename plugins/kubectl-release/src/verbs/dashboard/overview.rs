@@ -15,7 +15,7 @@ use crate::{
         obstacle::is_block,
         pipeline::ListedPipeline,
         snapshot::{Fact, Fleet, ListedTarget, NamespacedName, Outage},
-        state::{Assessment, PodCount, Position, State, Urgency},
+        state::{Assessment, ListOrder, PodCount, Position, State, Urgency},
     },
     print::Icon,
     read::fleet::Depth,
@@ -113,8 +113,9 @@ struct TargetRow {
 impl Overview {
     pub(super) fn new(data: &OverviewData, options: &DisplayOptions) -> Self {
         let OverviewData { fleet, pipelines, has_all_namespaces, .. } = data;
+        let order = ListOrder::new(fleet);
         let workload_rows =
-            fleet.targets.iter().map(|listed| TargetRow::new(data, listed, options));
+            fleet.targets.iter().map(|listed| TargetRow::new(data, &order, listed, options));
         let pipeline_rows =
             pipelines.items().iter().map(|listed| TargetRow::from_pipeline(listed, options));
         let mut rows: Vec<_> = workload_rows.chain(pipeline_rows).collect();
@@ -156,7 +157,12 @@ fn workload_read_error(listed: &ListedTarget) -> Option<&str> {
 }
 
 impl TargetRow {
-    fn new(data: &OverviewData, listed: &ListedTarget, options: &DisplayOptions) -> Self {
+    fn new(
+        data: &OverviewData,
+        order: &ListOrder<'_>,
+        listed: &ListedTarget,
+        options: &DisplayOptions,
+    ) -> Self {
         let summary = data.fleet.summary(listed);
         let status = listed.status();
         let wanted = status.and_then(|status| status.wanted.as_ref()?.tag.clone());
@@ -189,7 +195,7 @@ impl TargetRow {
             next: next.filter(|next| *next != version),
             version,
             message: words::sentence(line.trim_end_matches("; ")),
-            position: data.fleet.position(listed, &assessment, options.now),
+            position: order.position(listed, &assessment, options.now),
             since: since.map(|since| Moment::new(since, options)),
             assessment,
         }

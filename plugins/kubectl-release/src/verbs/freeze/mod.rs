@@ -1,5 +1,6 @@
 //! `hold --all` and `resume --all`: set and remove the annotation `hold` on namespaces.
 
+mod hold;
 mod targets;
 
 use std::collections::BTreeSet;
@@ -9,17 +10,19 @@ use belay_api::{
     annotations::AnnotationKey,
     shell::{ClusterFlags, quote},
 };
-use belay_engine::stored::{decisions::Action, held_by::HoldRecord};
+use belay_engine::stored::decisions::Action;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     ResourceExt as _,
-    api::{DynamicObject, ListParams, Patch},
+    api::{DynamicObject, ListParams},
 };
-use serde_json::{Map, json};
 
-use self::targets::Targets;
+use self::{
+    hold::{FROZEN, NamespaceHold},
+    targets::Targets,
+};
 use super::{
-    change::{patch_params, print_error, print_result, warn_of_outages},
+    change::{print_error, print_result, warn_of_outages},
     decisions::decide,
     identity,
 };
@@ -29,9 +32,6 @@ use crate::{
     facts::snapshot::{Fleet, ListedTarget, prefix_of},
     read::{api::api_resource, fleet::Depth},
 };
-
-/// The value of `hold` on a frozen namespace.
-const FROZEN: &str = "true";
 
 /// The outcome for a namespace that needed no write.
 const UNCHANGED: &str = "unchanged";
@@ -72,46 +72,58 @@ pub(super) async fn run(
         }
     }
 
-    let hold_record = match action {
-        FreezeAction::Freeze { reason } => {
-            Some(identity::build_hold_record(FROZEN, reason, &cluster, session).await)
-        }
-        FreezeAction::Resume => {
-            let operators =
-                cluster.read_leases(fleet.targets.iter().filter_map(ListedTarget::status)).await;
-            warn_of_outages(operators.outages(), session)?;
-            None
-        }
-    };
-
-    let namespace_change = NamespaceChange {
-        action,
-        prefixes: &prefixes,
-        hold_record: hold_record.as_deref(),
-        change,
-    };
+    let targets_in =
+        |namespace: &str| Targets::new(&cluster, &fleet, namespace, prefix_flag.as_ref());
+    let namespace_change =
+        NamespaceChange { cluster: &cluster, action, prefixes: &prefixes, change };
     let mut exit = Exit::Done;
-    let mut any_succeeded = false;
+    let mut any_frozen = false;
     let mut still_held = Vec::new();
-    for namespace in &namespaces {
-        let targets = Targets::new(&cluster, &fleet, namespace, prefix_flag.as_ref());
-        // The future is boxed because it is large.
-        match Box::pin(namespace_change.make(&cluster, namespace, &targets, session)).await {
-            Ok(()) => any_succeeded = true,
-            Err(error) => exit = print_error(&error, session)?,
+    if let FreezeAction::Freeze { reason } = action {
+        let hold_record = identity::build_hold_record(FROZEN, reason, &cluster, session).await;
+        let mut changed = Vec::new();
+        for namespace in &namespaces {
+            match namespace_change.freeze(namespace, &hold_record, session).await {
+                Ok(is_changed) => {
+                    any_frozen = true;
+                    if is_changed {
+                        changed.push(namespace);
+                    }
+                }
+                Err(error) => exit = print_error(&error, session)?,
+            }
         }
-        still_held.extend(targets.held());
+
+        // A freeze may be urgent, so no namespace waits for a forecast.
+        for namespace in changed {
+            let forecasts = targets_in(namespace).forecast(action, session.out.now()).await;
+            session.out.print_notes(forecasts)?;
+        }
+    } else {
+        let statuses = fleet.targets.iter().filter_map(ListedTarget::status);
+        let operators = cluster.read_leases(statuses).await;
+        warn_of_outages(operators.outages(), session)?;
+
+        let user = identity::look_up_user(&cluster, session).await;
+        for namespace in &namespaces {
+            let targets = targets_in(namespace);
+            // The future is boxed because it is large.
+            let resume = Box::pin(namespace_change.resume(namespace, &targets, &user, session));
+            if let Err(error) = resume.await {
+                exit = print_error(&error, session)?;
+            }
+            still_held.extend(targets.held());
+        }
     }
 
     if fleet.targets.is_empty() {
         session.out.print_note("No targets found.")?;
     }
-    // Only a resume names these, because a freeze does not read the workloads.
     if !still_held.is_empty() {
         let names = still_held.join(", ");
         session.out.print_note(format!("note: these keep their own hold: {names}"))?;
     }
-    if is_freeze && any_succeeded {
+    if any_frozen {
         session.out.print_note(resume_hint(scope, &cluster.flags))?;
     }
     Ok(exit)
@@ -119,49 +131,56 @@ pub(super) async fn run(
 
 /// What the command does in each namespace.
 struct NamespaceChange<'a> {
+    cluster: &'a Cluster,
     action: FreezeAction<'a>,
     prefixes: &'a [AnnotationPrefix],
-    hold_record: Option<&'a str>,
     change: &'a ChangeArgs,
 }
 
 impl NamespaceChange<'_> {
-    async fn make(
+    /// Returns whether the namespace needed a write.
+    async fn freeze(
         &self,
-        cluster: &Cluster,
         name: &str,
-        targets: &Targets<'_>,
+        hold_record: &str,
         session: &mut Session<'_>,
-    ) -> Result<(), Error> {
-        let Self { action, prefixes, hold_record, change } = *self;
-        let mut forecasts = Vec::new();
-        let mut resumed = None;
-        if action == FreezeAction::Resume {
-            forecasts = targets.forecast(action, session.out.now()).await;
-            // The operator may start a version at once, and the timeline must show its cause first.
-            let user = identity::look_up_user(cluster, session).await;
-            resumed = Some(decide(Action::Resumed, None, &user, session));
+    ) -> Result<bool, Error> {
+        let Self { cluster, action, prefixes, change } = *self;
+        let before = NamespaceHold::read(cluster, name, prefixes).await?;
+        if !before.needs_write(action) {
+            print_result(&before.namespace, UNCHANGED, change, session)?;
+            return Ok(false);
         }
 
-        let Annotated { namespace, outcome, replaced } =
-            annotate_namespace(cluster, name, prefixes, action, hold_record, change.dry_run)
-                .await?;
-        print_result(&namespace, outcome, change, session)?;
+        let replaced = before.record();
+        let namespace = before.write(Some(hold_record), change.dry_run).await?;
+        print_result(&namespace, "held", change, session)?;
         let note = replaced.map(|record| format!("note: this replaces the freeze {record}"));
         session.out.print_notes(note)?;
-        if outcome == UNCHANGED {
-            return Ok(());
+        Ok(true)
+    }
+
+    async fn resume(
+        &self,
+        name: &str,
+        targets: &Targets<'_>,
+        user: &str,
+        session: &mut Session<'_>,
+    ) -> Result<(), Error> {
+        let Self { cluster, action, prefixes, change } = *self;
+        let before = NamespaceHold::read(cluster, name, prefixes).await?;
+        if !before.needs_write(action) {
+            return print_result(&before.namespace, UNCHANGED, change, session);
         }
 
-        // A freeze may be urgent, so it does not wait for its forecast.
-        if action != FreezeAction::Resume {
-            forecasts = targets.forecast(action, session.out.now()).await;
-        }
+        let forecasts = targets.forecast(action, session.out.now()).await;
+        // The operator may start a version at once, and the timeline must show its cause first.
+        let resumed = decide(Action::Resumed, None, user, session);
+        let namespace = before.write(None, change.dry_run).await?;
+        print_result(&namespace, "resumed", change, session)?;
         session.out.print_notes(forecasts)?;
 
-        if let Some(resumed) = resumed
-            && change.dry_run == DryRun::None
-        {
+        if change.dry_run == DryRun::None {
             let warning = targets.record_resume(&resumed).await;
             session.out.print_notes(warning)?;
         }
@@ -225,58 +244,9 @@ pub(super) async fn end_freeze(
     prefixes: &[AnnotationPrefix],
     dry_run: DryRun,
 ) -> Result<DynamicObject, Error> {
-    let action = FreezeAction::Resume;
-    Ok(annotate_namespace(cluster, name, prefixes, action, None, dry_run).await?.namespace)
-}
-
-struct Annotated {
-    namespace: DynamicObject,
-    /// The word for what has happened to it.
-    outcome: &'static str,
-    /// The record of the earlier freeze, if a new one has taken its place.
-    replaced: Option<HoldRecord>,
-}
-
-/// Sets or removes a namespace's hold. `hold_record` is the value of `held-by`, and `None` for a
-/// resume. An existing freeze keeps its record of who set it, unless there is a new reason.
-async fn annotate_namespace(
-    cluster: &Cluster,
-    name: &str,
-    prefixes: &[AnnotationPrefix],
-    action: FreezeAction<'_>,
-    hold_record: Option<&str>,
-    dry_run: DryRun,
-) -> Result<Annotated, Error> {
-    let api = cluster.api(&api_resource::<Namespace>(), None);
-    let attempt = format!("annotate namespace {name}");
-    let before = cluster.request(&attempt, api.get(name)).await?;
-
-    let (value, outcome) = match action {
-        FreezeAction::Freeze { .. } => (Some(FROZEN), "held"),
-        FreezeAction::Resume => (None, "resumed"),
-    };
-    let mut keys = prefixes.iter().map(|prefix| prefix.key(AnnotationKey::Hold));
-    let has_new_reason = matches!(action, FreezeAction::Freeze { reason: Some(_) });
-    let needs_write = has_new_reason
-        || keys.any(|key| before.annotations().get(&key).map(String::as_str) != value);
-    if !needs_write {
-        return Ok(Annotated { namespace: before, outcome: UNCHANGED, replaced: None });
+    let before = NamespaceHold::read(cluster, name, prefixes).await?;
+    if !before.needs_write(FreezeAction::Resume) {
+        return Ok(before.namespace);
     }
-
-    let mut records =
-        prefixes.iter().filter_map(|prefix| HoldRecord::from_namespace(&before.metadata, prefix));
-    let replaced = records.next().filter(|_| value.is_some());
-    if dry_run == DryRun::Client {
-        return Ok(Annotated { namespace: before, outcome, replaced });
-    }
-
-    let mut annotations = Map::new();
-    for prefix in prefixes {
-        annotations.insert(prefix.key(AnnotationKey::Hold), json!(value));
-        annotations.insert(prefix.key(AnnotationKey::HeldBy), json!(hold_record));
-    }
-
-    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
-    let after = cluster.request(&attempt, api.patch(name, &patch_params(dry_run), &patch)).await?;
-    Ok(Annotated { namespace: after, outcome, replaced })
+    before.write(None, dry_run).await
 }

@@ -38,10 +38,7 @@ impl<'a> Targets<'a> {
         namespace: &str,
         prefix_flag: Option<&'a AnnotationPrefix>,
     ) -> Self {
-        let listed = fleet
-            .targets
-            .iter()
-            .filter(|listed| listed.target.value.metadata.namespace.as_deref() == Some(namespace));
+        let listed = fleet.targets.iter().filter(|listed| listed.namespace() == namespace);
         Self { cluster, listed: listed.collect(), prefix_flag }
     }
 

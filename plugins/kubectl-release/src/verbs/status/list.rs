@@ -30,7 +30,7 @@ use crate::{
         live::{LiveContainer, LiveWorkload, shorten_image_with_version, tag},
         obstacle::{StuckRelease, why_read_only},
         snapshot::{Fact, Fleet, ListedTarget, NamespacedName, prefix_of},
-        state::{Assessment, State, needs_person},
+        state::{Assessment, ListOrder, State, needs_person},
         summary::TargetSummary,
     },
     print::{Line, Paint, Table, table::Shrink},
@@ -110,9 +110,10 @@ pub(super) fn build_table(fleet: &Fleet, args: &StatusArgs, options: &DisplayOpt
         table.fit(columns, SHRINK_STEPS);
     }
 
+    let order = ListOrder::new(fleet);
     let mut targets: Vec<_> = fleet.targets.iter().collect();
     targets.sort_by_cached_key(|listed| {
-        fleet.position(listed, &listed.assess(&fleet.operators, options.now), options.now)
+        order.position(listed, &listed.assess(&fleet.operators, options.now), options.now)
     });
     for listed in targets {
         table.push_row(row_cells(fleet, listed, options).into_iter().skip(hidden_columns));

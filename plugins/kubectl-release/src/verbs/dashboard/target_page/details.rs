@@ -78,9 +78,7 @@ impl PageInputs<'_> {
         }
 
         if let Some(group) = &self.snapshot.group {
-            let others = group.describe_others(&self.snapshot.name).unwrap_or_default();
-            // The value names the group already.
-            let others = others.trim_end_matches(&format!(" (group {})", group.name)).to_owned();
+            let others = group.list_others(&self.snapshot.name).unwrap_or_default();
             details.push(KeyFact::new("Group", group.name.clone(), others));
         }
         details

@@ -3,14 +3,13 @@
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey, shell::quote};
 
 use super::{Steps, step::Step, values::name_scaled_object};
-use crate::facts::outdated::{ImageUse, Support};
+use crate::facts::outdated::ImageUse;
 
 impl Steps<'_> {
     /// The step for the ScaledObjects, unless an upgrade of the Helm release follows. The steps
     /// for its values then name them.
     pub(super) fn name_scaled_objects(&self) -> Option<Step> {
-        let has_upgrade = self.used.setup.helm_release.is_some()
-            && (self.used.support != Support::Followed || self.needs_upgrade);
+        let has_upgrade = self.used.setup.helm_release.is_some() && self.changes_settings();
         if has_upgrade || self.pauses.missing.is_empty() {
             return None;
         }

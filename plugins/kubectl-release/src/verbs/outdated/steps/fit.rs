@@ -11,6 +11,7 @@ use super::{
     pause::Pauses,
     step::name_all,
     values::ChartKeys,
+    whole_group,
 };
 use crate::{
     facts::{
@@ -96,8 +97,7 @@ impl Steps<'_> {
         self.keys = ChartKeys::find(members, &lookup);
         self.has_tag_of_chart = !is_followed && lookup.has_tag_of_chart(used.container_id());
 
-        let mut group = members.clone();
-        group.extend(self.shared_group.as_ref().map(|shared| shared.member));
+        let group = whole_group(&self.members, self.shared_group.as_ref());
         let in_chart = chart_workloads(&record, &[], prefix);
         let describe =
             |jobs: &[&ChartWorkload]| SkippedJobs::describe(jobs, &record, &chart, &containers);
@@ -115,8 +115,7 @@ impl Steps<'_> {
     fn allow_to_differ(&mut self, in_chart: &[ChartWorkload]) {
         let key = AnnotationKey::MayDiffer;
         let staying = self.members.find_staying(in_chart);
-        let has_upgrade = self.used.support != Support::Followed || self.needs_upgrade;
-        if staying.is_empty() || !has_upgrade {
+        if staying.is_empty() || !self.changes_settings() {
             return;
         }
 

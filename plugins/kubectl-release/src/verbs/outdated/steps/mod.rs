@@ -67,6 +67,11 @@ pub(super) struct Steps<'a> {
     offers: Vec<String>,
 }
 
+/// The members, and one workload of the group that they join.
+fn whole_group<'a>(members: &Members<'a>, shared: Option<&SharedGroup<'a>>) -> Vec<&'a ImageUse> {
+    members.all.iter().copied().chain(shared.map(|shared| shared.member)).collect()
+}
+
 impl<'a> Steps<'a> {
     pub(super) fn new(
         used: &'a ImageUse,
@@ -78,8 +83,7 @@ impl<'a> Steps<'a> {
         let members = Members::find(used, others);
         let (advice, shared_group) = settings::choose(used, &members, others, advice);
 
-        let mut group = members.all.clone();
-        group.extend(shared_group.as_ref().map(|shared| shared.member));
+        let group = whole_group(&members, shared_group.as_ref());
         let name =
             advice.setting(AnnotationKey::Group).filter(|_| used.support != Support::Followed);
         let new_groups = name.and_then(|name| split_if_too_large(name, &group, others));
@@ -109,6 +113,11 @@ impl<'a> Steps<'a> {
 
     pub(super) fn may_exist(&self) -> bool {
         self.used.support == Support::Followed || self.describe_why_no_steps().is_none()
+    }
+
+    /// Whether the steps give the members new settings, which for a Helm release takes an upgrade.
+    fn changes_settings(&self) -> bool {
+        self.used.support != Support::Followed || self.needs_upgrade
     }
 
     pub(super) fn print(&self, args: &OutdatedArgs, out: &mut Console) -> Result<(), Error> {
