@@ -71,6 +71,8 @@ pub struct Bed {
     port: u16,
     token: String,
     node: ChartNode,
+    /// Whether the bed outlasts the test that uses it.
+    is_shared: bool,
 }
 
 impl Bed {
@@ -90,7 +92,7 @@ impl Bed {
         let private = desk.registry.front(&format!("acme-{page}/web"), Some(LOGIN))?;
         let chat = Chat::start()?;
         let node = ChartNode::start(cluster)?;
-        Ok(Self { cluster, desk, private, chat, port, token, node })
+        Ok(Self { cluster, desk, private, chat, port, token, node, is_shared: false })
     }
 
     /// Starts a registry with TLS and the private one's password, which serves the images of one
@@ -110,8 +112,11 @@ impl Bed {
     /// The shared cluster in which Belay watches all namespaces.
     pub async fn installed() -> Result<&'static Self> {
         static BED: OnceCell<Bed> = OnceCell::const_new();
-        BED.get_or_try_init(|| async { Self::installed_in(Cluster::shared().await?, &[]).await })
-            .await
+        let install = || async {
+            let bed = Self::installed_in(Cluster::shared().await?, &[]).await?;
+            Ok(Self { is_shared: true, ..bed })
+        };
+        BED.get_or_try_init(install).await
     }
 
     /// Like `installed`, in the given cluster and with further values of the chart.
@@ -174,6 +179,25 @@ impl Bed {
 
     /// Like `play_with`, for several texts in one shell. Each has its own line numbers.
     pub async fn play_parts(
+        &self,
+        name: &str,
+        parts: &[&str],
+        major: Major,
+        more: &str,
+    ) -> Result<PathBuf> {
+        let work = self.set_up(name, parts, major, more).await?;
+
+        // The operator would otherwise poll their sources every second, until the last test ends.
+        if self.is_shared {
+            let delete = self.cluster.tool(Binary::Kubectl)?.args(["delete", "deployments"]);
+            let namespace = format!("--namespace=shop-{name}{more}");
+            delete.args(["--all", "--wait=false", &namespace]).ok().await?;
+        }
+        Ok(work)
+    }
+
+    /// Like `play_parts`, but the workloads stay for the rest of the test.
+    pub async fn set_up(
         &self,
         name: &str,
         parts: &[&str],

@@ -342,7 +342,7 @@ unset KUBECONFIG
 
 #[tokio::test]
 async fn the_scheduled_job_keeps_one_pull_request_open_while_git_is_behind() -> Result<()> {
-    Bed::installed().await?.play_with("job", INSTALL, Major::Four, "").await?;
+    Bed::installed().await?.set_up("job", &[INSTALL], Major::Four, "").await?;
     let folder = tempfile::tempdir()?;
     let runner = folder.path();
     let checksum = serve_release(runner)?;

@@ -57,16 +57,14 @@ async fn the_first_update_waits_for_belay(#[case] name: &str, #[case] major: Maj
     play(Bed::installed().await?, name, major).await
 }
 
+#[rstest]
 #[tokio::test]
-async fn no_way_into_a_version_skips_its_migration() -> Result<()> {
+async fn no_way_into_a_version_skips_its_migration(
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
+) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = Bed::installed_in(private.cluster, &["migrations.enabled=true"]).await?;
-
-    tokio::try_join!(
-        play(&bed, "migrations", Major::Three),
-        play(&bed, "migrations", Major::Four)
-    )?;
-    Ok(())
+    play(&bed, "migrations", major).await
 }
 
 #[rstest]

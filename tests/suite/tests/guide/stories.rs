@@ -12,6 +12,7 @@ use belay_suite::{
 use belay_testkit::{
     argo,
     cluster::{Options, PrivateCluster, pki::Authority},
+    exhaustive,
     keda::Keda,
     webhook::Webhook,
 };
@@ -57,13 +58,16 @@ async fn a_person_steps_in(#[case] name: &str, #[case] major: Major) -> Result<(
 }
 
 /// The last story stops the operator, so these need a cluster of their own.
+#[rstest]
 #[tokio::test]
-async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator() -> Result<()> {
+async fn a_hotfix_reaches_a_group_during_a_freeze_but_only_through_the_operator(
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
+) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let values = ["kinds={Deployment,StatefulSet,CronJob}", "migrations.enabled=true"];
     let bed = Bed::installed_in(private.cluster, &values).await?;
 
-    tokio::try_join!(play(&bed, "hotfix", Major::Three), play(&bed, "hotfix", Major::Four))?;
+    play(&bed, "hotfix", major).await?;
     play(&bed, "no-operator", Major::Four).await
 }
 
@@ -89,16 +93,16 @@ async fn helm_undoes_an_accepted_image_and_a_removed_worker() -> Result<()> {
 }
 
 /// The first story changes the operator's values, so these need a cluster of their own.
+#[rstest]
 #[tokio::test]
-async fn a_failed_update_says_why() -> Result<()> {
+async fn a_failed_update_says_why(
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
+) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = Bed::installed_in(private.cluster, &[]).await?;
 
     play(&bed, "last-lines", Major::Four).await?;
-    tokio::try_join!(
-        play(&bed, "bad-values", Major::Three),
-        play(&bed, "bad-values", Major::Four)
-    )?;
+    play(&bed, "bad-values", major).await?;
 
     let chat = bed.chat_lines();
     ensure!(chat.iter().all(|line| !line.contains("discount_code")), "{chat:#?}");

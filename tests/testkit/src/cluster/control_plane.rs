@@ -187,7 +187,7 @@ impl Starter<'_> {
     fn command(&self, binary: Binary) -> Result<Command, TestbedError> {
         let mut command = Command::new(self.components.binary(binary)?);
         // Heaps are small here, so by default Go would spend much of its time collecting them.
-        command.env("GOGC", "300");
+        command.env("GOGC", "600");
         Ok(command)
     }
 

@@ -31,6 +31,10 @@ const ALONE: [&str; 3] =
 /// the engine take longest, and the others wait for timeouts.
 const SLOW: [&str; 3] = ["operator/engine", "operator/adapters", "operator/registry"];
 
+/// The executable that starts before all others. Its last stories mostly wait, so other tests must
+/// be left to run beside them.
+const LONGEST: &str = "tests/suite:guide";
+
 /// What to run.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Selection {
@@ -227,7 +231,9 @@ fn jobs(
         }
     }
 
-    jobs.sort_by_key(|job| (job.group, SLOW.map(|folder| job.name.starts_with(folder))));
+    jobs.sort_by_key(|job| {
+        (job.name == LONGEST, job.group, SLOW.map(|folder| job.name.starts_with(folder)))
+    });
     Ok(jobs)
 }
 
