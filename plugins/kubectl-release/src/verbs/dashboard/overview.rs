@@ -233,7 +233,8 @@ pub(super) mod tests {
     /// The colour, the badge and the message of a target's row.
     pub(crate) fn state_in_list(listed: &ListedTarget, now: Timestamp) -> [String; 3] {
         let options = DisplayOptions { now, ..options() };
-        let row = TargetRow::new(&OverviewData::default(), listed, &options);
+        let data = OverviewData::default();
+        let row = TargetRow::new(&data, &ListOrder::new(&data.fleet), listed, &options);
         [row.tone().to_owned(), row.assessment.state.label().to_owned(), row.message]
     }
 
