@@ -46,6 +46,7 @@ const FILES: &[(&str, &str)] = &files![
     "7dbeedd",
     "mark-without-start",
     "outage-log",
+    "1bb4606",
 ];
 
 pub(crate) fn samples() -> impl Iterator<Item = (&'static str, Sample)> {

@@ -89,6 +89,7 @@ fn an_upgrade_loses_no_hold_or_block_and_starts_no_update() {
 #[case::chosen_between_blocks(sample("2aa558d"), "between")]
 #[case::chosen_and_held(sample("2aa558d"), "kept")]
 #[case::piped_from_an_exported_file(sample("d819710"), "till")]
+#[case::rejected_approved_and_held(sample("1bb4606"), "web")]
 fn an_upgrade_keeps_history_blocks_and_holds(#[case] sample: Sample, #[case] name: &str) {
     let mut case = sample.case(name);
     case.settings.image_check_skip = true;
