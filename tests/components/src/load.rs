@@ -30,7 +30,7 @@ impl Load {
         Self {
             light_executables: cores + 1,
             heavy_executables: cores.min(2),
-            tests: 3 * cores,
+            tests: 2 * cores + 1,
             private_clusters: cores + 1,
             busy_cases: cores,
             waiting_cases: 4 * cores,

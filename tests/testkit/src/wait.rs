@@ -11,7 +11,7 @@ use crate::TestbedError;
 pub const SOON: Duration = Duration::from_mins(1);
 
 const INTERVAL: Duration = Duration::from_millis(25);
-const MAX_INTERVAL: Duration = Duration::from_millis(300);
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Polls `check` until it returns `Ok`.
 ///

@@ -30,7 +30,7 @@ fn settings() -> Settings {
 
 #[rstest]
 #[case::roll(&ROLL)]
-#[case::rolled_back_by_hand(&ROLLBACK)]
+#[case::exhaustive_rolled_back_by_hand(&ROLLBACK)]
 #[case::exhaustive_stuck_and_rolled_back_with_keda(&KEDA_STUCK)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_main_paths_end_the_same_after_every_crash(

@@ -25,8 +25,11 @@ async fn play(bed: &Bed, name: &str, major: Major) -> Result<()> {
     played.map(drop).with_context(|| format!("{name}{suffix}\n{}", bed.trouble()))
 }
 
+#[rstest]
 #[tokio::test]
-async fn with_default_settings_no_habit_starts_a_wrong_version() -> Result<()> {
+async fn with_default_settings_no_habit_starts_a_wrong_version(
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
+) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
     let bed = Bed::empty(private.cluster).await?;
     bed.play_with("installation", INSTALLATION, Major::Four, "").await?;
@@ -35,7 +38,7 @@ async fn with_default_settings_no_habit_starts_a_wrong_version() -> Result<()> {
         let played = bed.play_with("pipe", &read(&["habits/pipe"])?, Major::Four, "").await;
         played.with_context(|| format!("pipe\n{}", bed.trouble()))
     };
-    tokio::try_join!(play(&bed, "helm", Major::Three), play(&bed, "helm", Major::Four), pipe)?;
+    tokio::try_join!(play(&bed, "helm", major), pipe)?;
     Ok(())
 }
 
@@ -49,7 +52,7 @@ async fn each_refusal_has_a_way_through(
 
 #[rstest]
 #[case::helm_3("checked", Major::Three)]
-#[case::helm_4("checked", Major::Four)]
+#[case::exhaustive_helm_4("checked", Major::Four)]
 #[case::k3s("k3s", Major::Three)]
 #[case::exhaustive_k3s_with_helm_4("k3s", Major::Four)]
 #[tokio::test]
@@ -83,7 +86,7 @@ async fn the_first_pipes_keep_the_running_version() -> Result<()> {
 #[rstest]
 #[tokio::test]
 async fn the_guard_tells_a_forgotten_flag_from_an_undo(
-    #[values(Major::Three, Major::Four)] major: Major,
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
 ) -> Result<()> {
     play(Bed::installed().await?, "guard", major).await
 }

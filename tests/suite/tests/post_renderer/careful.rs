@@ -104,7 +104,7 @@ async fn only_what_helm_could_not_undo_is_refused(
     #[case] column: usize,
     #[case] values: &str,
     #[case] as_then: &str,
-    #[values(0, 1, 2)] flags: usize,
+    #[values(0, exhaustive(1), 2)] flags: usize,
 ) -> Result<()> {
     let release = Release::new(Mode::ServerSide).await?;
     let upgrade = async |more: &str| {
@@ -148,23 +148,16 @@ async fn only_what_helm_could_not_undo_is_refused(
     Ok(())
 }
 
-/// Changes that `belay` treats like another one, so that the printed steps are the same.
-const REPETITIONS: [&str; 5] = [
-    "--set=noInit=true",
-    "--set=container=main",
-    "--set=stopped=true --force-conflicts",
-    "--set=removed=cache",
-    "--server-side=false --force-replace",
-];
-
-/// Plays `careful.md` for each change, with the real operator.
+/// Plays `careful.md` for each change, with the real operator. The changes in `sample` stand for
+/// the others, whose printed steps are the same.
 #[rstest]
-#[case::refusals(FLAGS[2])]
-#[case::ways_back(FLAGS[0])]
-#[case::exhaustive_without_strict(FLAGS[1])]
+#[case::refusals(FLAGS[2], &["removed=mailer", "noInit=true", "waits=true", "unfollowed=true"])]
+#[case::ways_back(FLAGS[0], &["tag=2.0.0", "removed=mailer", "fixed=true"])]
+#[case::exhaustive_without_strict(FLAGS[1], &["removed=mailer"])]
 #[tokio::test]
 async fn the_printed_steps_work_and_the_next_release_deploys(
     #[case] flags: &str,
+    #[case] sample: &[&str],
     #[values(false, exhaustive(true))] is_repetition: bool,
 ) -> Result<()> {
     let private = PrivateCluster::start(Options::default()).await?;
@@ -172,8 +165,8 @@ async fn the_printed_steps_work_and_the_next_release_deploys(
     let start = &fs::read_to_string(top("tests/suite/tests/guide/stories/start.md"))?;
     let chart = &format!("```yaml file=all.yaml\n{CHART}```");
 
-    let changes =
-        CHANGES.iter().filter(|(_, change)| REPETITIONS.contains(change) == is_repetition);
+    let is_in_sample = |change: &str| sample.iter().any(|value| change.contains(value));
+    let changes = CHANGES.iter().filter(|(_, change)| is_in_sample(change) != is_repetition);
     let stories = changes.enumerate().map(async |(row, (_, change))| {
         let given = format!("```console\n$ pipeline='{flags}' change='{change}'\n```");
         let parts = [start, chart, &given, include_str!("careful.md")];

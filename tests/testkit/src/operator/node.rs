@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Interval for checking the pods and their processes.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Interval for probing a pod that is Ready. At `POLL_INTERVAL`, the probes would cost more than
 /// all that the operator does in a test.
