@@ -27,7 +27,7 @@ jobs:
           ~/.cargo/registry
           ~/.cache/belay/components
           ~/.cache/belay/target
-        key: ci-${{ strategy.job-index }}-${{ hashFiles('rust-toolchain.toml', 'Cargo.*', 'tests/components/**') }}
+        key: ci-${{ strategy.job-index }}-${{ hashFiles('.ci/*', 'rust-toolchain.toml', 'Cargo.*', 'tests/components/**') }}
     # The group `pod` and Chromium's sandbox need user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     # Building KEDA needs 12 GiB, so make room, and build it before the tests are compiled.
