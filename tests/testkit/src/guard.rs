@@ -15,7 +15,8 @@ pub const KEPT: &str = "Belay has kept the running image";
 /// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits for that mode.
 pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result<()> {
     let upgrade = cluster.tool(Binary::Helm4)?.args(["upgrade", "belay"]).arg(chart());
-    let upgrade = upgrade.args(["--namespace", namespace, "--reuse-values"]);
+    let upgrade =
+        upgrade.args(["--namespace", namespace, "--reuse-values", "--disable-openapi-validation"]);
     upgrade.arg(format!("--set=helmGuard={mode}")).ok().await?;
 
     wait_for_mode(cluster, namespace, mode).await
@@ -42,7 +43,9 @@ pub async fn wait_for_mode(cluster: &Cluster, namespace: &str, mode: &str) -> Re
     };
     // The API server first compiles the policies that other tests have installed meanwhile.
     wait::until(&format!("helmGuard={mode} to take effect"), wait::SOON * 3, || async {
-        let apply = kubectl("apply --field-manager=probe --validate=false --filename=-")?;
+        let apply = kubectl(
+            "apply --field-manager=probe --validate=false --openapi-patch=false --filename=-",
+        )?;
         apply.input(probe.to_string()).ok().await?;
         let change = kubectl("set image deployment/probe app=probe:2 --field-manager=helm")?;
         let change = change.run().await?;

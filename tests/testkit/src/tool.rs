@@ -12,6 +12,17 @@ use crate::TestbedError;
 /// No tool that a test runs takes longer, unless it hangs.
 const DEADLINE: Duration = Duration::from_mins(5);
 
+/// Variables with which Helm and kubectl start sooner. The tests start them thousands of times.
+pub const QUICK_START: [(&str, &str); 3] = [
+    // They exit before garbage collection would pay off.
+    ("GOGC", "1000"),
+    ("KUBECTL_KUBERC", "false"),
+    // Both spend a third of their start on loading kubectl's help texts, even the English ones.
+    // This language has the fewest, and their messages stay English. Other programs find no locale
+    // with this encoding, and so use none.
+    ("LC_MESSAGES", "zh_TW.none"),
+];
+
 #[derive(Debug)]
 #[must_use = "a tool does nothing until it is run"]
 pub struct Tool {

@@ -131,6 +131,7 @@ impl Bed {
         bed.furnish(&work, "acme")?;
         let helm = bed.cluster.tool(Binary::Helm4)?.current_dir(&work);
         let helm = helm.args(["install", "belay", "charts/belay", "-n", HOME, "--wait"]);
+        let helm = helm.arg("--disable-openapi-validation");
         // With `fail-fast`, a crashing version would otherwise keep each page waiting for 30 s.
         let helm = helm.args(["--set=env.BELAY_DEMO_FAIL_AFTER=2s"]);
         let helm = helm.args(values.iter().map(|value| format!("--set={value}")));

@@ -8,7 +8,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_testkit::wait::{self, Attempts};
+use belay_testkit::{
+    tool::QUICK_START,
+    wait::{self, Attempts},
+};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -118,9 +121,7 @@ impl Session {
             .env("HOME", &home)
             .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
             .env("KUBECONFIG", &kubeconfig)
-            .env("KUBECTL_KUBERC", "false")
-            // Helm and kubectl end too soon to need their garbage collected.
-            .env("GOGC", "1000")
+            .envs(QUICK_START)
             .envs(self.variables.iter().map(|(name, value)| (name, value)));
         Shell::start(&mut bash, &self.folder).await
     }

@@ -41,7 +41,7 @@ async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Resul
     let rendered = tool.input(values.to_string()).ok().await?;
 
     let apply = cluster.tool(Binary::Kubectl)?.args(["apply", "--server-side", "--filename", "-"]);
-    let _ = apply.input(rendered).ok().await?;
+    let _ = apply.arg("--validate=false").input(rendered).ok().await?;
 
     let user = format!("system:serviceaccount:{namespace}:{ACCOUNT}");
     let access = cluster.user(&user, &["system:masters"])?;

@@ -102,11 +102,12 @@ impl Team<'_> {
                 format!("--post-renderer belay{}", flags.collect::<String>())
             });
             let flags = flags.unwrap_or_default();
-            return self
-                .helm(major, &format!("upgrade --install {} . {flags}", self.release))
-                .await;
+            let upgrade = "upgrade --install --disable-openapi-validation";
+            return self.helm(major, &format!("{upgrade} {} . {flags}", self.release)).await;
         }
-        let Some(options) = options else { return self.kubectl("apply -f-", text).await };
+        let Some(options) = options else {
+            return self.kubectl("apply --validate=false -f-", text).await;
+        };
 
         let mut belay = tokio::process::Command::new(helms::belay()?);
         belay.args(options).args(["-n", &self.bed.namespace, "--timeout", BELAY_TIMEOUT]);
@@ -114,7 +115,7 @@ impl Team<'_> {
         belay.stdin(fs::File::open(file)?).stdout(Stdio::piped()).stderr(Stdio::piped());
         let ended = belay.spawn()?.wait_with_output().await?;
         ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
-        self.kubectl("apply -f-", String::from_utf8(ended.stdout)?).await
+        self.kubectl("apply --validate=false -f-", String::from_utf8(ended.stdout)?).await
     }
 
     fn render(&self, manifests: Manifests) -> String {

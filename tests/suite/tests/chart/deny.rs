@@ -127,7 +127,7 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
             let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
             let kubectl = kubectl.args(["-n", &bed.namespace, "-f-", "-o=jsonpath={.spec..image}"]);
             let input = deployment(&format!("d{number}"), &image, &annotations);
-            anyhow::Ok(kubectl.input(input).run().await?)
+            anyhow::Ok(kubectl.arg("--validate=false").input(input).run().await?)
         };
         send(("create --save-config", true), before).await?.ok()?;
 

@@ -62,7 +62,10 @@ pub(crate) const BELAY_TIMEOUT: &str = "50s";
 async fn helm(bed: &Bed, major: Major, words: &str) -> Result<Finished> {
     let state = tempfile::tempdir()?;
     let registry = bed.image("").replace("/web:", "");
-    let chart = format!("{} --set=image.registry={registry}", suite("charts/demo").display());
+    let chart = format!(
+        "{} --disable-openapi-validation --set=image.registry={registry}",
+        suite("charts/demo").display()
+    );
     let helm = helms::helm(bed.world.cluster, major, state.path()).await?;
     let helm = helm.env("BELAY_TIMEOUT", BELAY_TIMEOUT).env("HELM_MAX_HISTORY", "0");
     let helm = helm.args(words.replace("CHART", &chart).split_whitespace());

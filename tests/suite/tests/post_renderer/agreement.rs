@@ -17,7 +17,7 @@ use belay_suite::{
     helms::{self, Major, WEB, suite},
     random::SplitMix64,
 };
-use belay_testkit::{cluster::pki::Authority, https::JsonServer};
+use belay_testkit::{cluster::pki::Authority, https::JsonServer, tool::QUICK_START};
 use http::request::Parts;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -168,7 +168,7 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
         let flags = fill(FLAGS[flags]);
         write(home, &[("files/first", kubeconfig)])?;
         let mut command = Command::new(if in_pod { Path::new("unshare") } else { &helm });
-        command.env_clear().current_dir(home);
+        command.env_clear().envs(QUICK_START).current_dir(home);
         if in_pod {
             command.args(["--map-root-user", "--mount", "sh", "-c", AS_IN_A_POD, "sh"]).arg(&helm);
             command

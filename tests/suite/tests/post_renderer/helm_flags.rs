@@ -14,6 +14,7 @@ use belay_post_renderer::helm::{
     command_line,
     flags::{Arity, FLAGS, Flag, Scope},
 };
+use belay_testkit::tool::QUICK_START;
 
 const HELMS: [(u8, Binary); 2] = [(3, Binary::Helm3), (4, Binary::Helm4)];
 const COMMANDS: [(&str, Scope); 3] =
@@ -26,6 +27,7 @@ pub(crate) fn helm(binary: Binary, home: &Path, args: &[&str]) -> Result<Output>
         .args(args)
         .current_dir(home)
         .env_clear()
+        .envs(QUICK_START)
         .env("HOME", home)
         .output()
         .with_context(|| format!("run Helm with {args:?}"))

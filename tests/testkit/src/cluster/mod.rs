@@ -39,7 +39,7 @@ use crate::{
     TestbedError,
     kubelet::Kubelet,
     process::{Process, Run, write_private},
-    tool::Tool,
+    tool::{QUICK_START, Tool},
     wait,
 };
 pub(crate) use control_plane::chain;
@@ -398,9 +398,7 @@ impl Cluster {
             .env("HELM_CACHE_HOME", home.join("helm/cache"))
             .env("HELM_CONFIG_HOME", home.join("helm/config"))
             .env("HELM_DATA_HOME", home.join("helm/data"))
-            // The tool exits before garbage collection would pay off.
-            .env("GOGC", "1000")
-            .env("KUBECTL_KUBERC", "false");
+            .envs(QUICK_START);
         Ok(Tool::new(command))
     }
 

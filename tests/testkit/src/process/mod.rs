@@ -20,7 +20,7 @@ use std::{
         Mutex, PoisonError,
         atomic::{AtomicU32, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use belay_components::Cache;
@@ -155,7 +155,7 @@ impl Process {
     where
         F: Future<Output = Result<(), String>>,
     {
-        let start = Instant::now();
+        let mut attempts = wait::Attempts::within(within);
         loop {
             let last = match check().await {
                 Ok(()) => return Ok(()),
@@ -169,11 +169,10 @@ impl Process {
                     log: self.log.clone(),
                 });
             }
-            if start.elapsed() >= within {
+            if !attempts.another().await {
                 let name = self.name.clone();
                 return Err(TestbedError::NotReady { name, within, last, log: self.log.clone() });
             }
-            wait::pause().await;
         }
     }
 

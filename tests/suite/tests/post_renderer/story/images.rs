@@ -168,7 +168,7 @@ impl Images {
         }
         helm = helm.args(flags.split_whitespace());
         if verb == "install" || verb == "upgrade" {
-            helm = helm.args(apply_flag).arg("--timeout=60s");
+            helm = helm.args(apply_flag).args(["--timeout=60s", "--disable-openapi-validation"]);
         }
         let ended = helm.env("BELAY_QUIET", "true").run().await?;
 
