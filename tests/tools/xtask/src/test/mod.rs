@@ -244,17 +244,31 @@ fn lanes(groups: &[Group]) -> usize {
     if groups.iter().any(is_heavy) { load.heavy_executables } else { load.light_executables }
 }
 
-/// Takes jobs from the end, so that the short unit tests run beside the last long job.
 fn run_all(jobs: Vec<Job>, lanes: usize, run_job: impl Fn(Job) -> Result<()> + Sync) -> Result<()> {
     let queue = Mutex::new(jobs);
-    let lane = || std::iter::from_fn(|| queue.lock().ok()?.pop()).try_for_each(&run_job);
+    let run_lane = |lane: usize| {
+        std::iter::from_fn(|| take_next(&mut *queue.lock().ok()?, lane)).try_for_each(&run_job)
+    };
 
     thread::scope(|scope| {
-        for lane in (0..lanes).map(|_| scope.spawn(lane)).collect::<Vec<_>>() {
-            lane.join().map_err(|_| anyhow!("the test runner panicked"))??;
+        let threads: Vec<_> = (0..lanes).map(|lane| scope.spawn(move || run_lane(lane))).collect();
+        for thread in threads {
+            thread.join().map_err(|_| anyhow!("the test runner panicked"))??;
         }
         Ok(())
     })
+}
+
+/// Takes jobs from the end, so that the short unit tests run beside the last long job. The first
+/// lane leaves the jobs that mostly wait to the others, or the processor would be idle.
+fn take_next(jobs: &mut Vec<Job>, lane: usize) -> Option<Job> {
+    let mostly_waits =
+        |job: &Job| job.group == Group::Keda || job.name.starts_with("operator/adapters");
+
+    match jobs.iter().rposition(|job| !mostly_waits(job)) {
+        Some(busy) if lane == 0 => Some(jobs.remove(busy)),
+        _ => jobs.pop(),
+    }
 }
 
 /// Fails if a group ran no test. That happens when its tests were renamed out of it by mistake.
@@ -273,9 +287,19 @@ fn require_tests_in_each(groups: &[Group], finished: &[Finished]) -> Result<()> 
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
+    use std::{path::PathBuf, process::Command};
 
     use super::*;
+
+    #[test]
+    fn the_first_lane_takes_a_waiting_job_only_if_no_other_is_left() {
+        let groups = [Group::Operator, Group::Keda, Group::Keda];
+        let mut jobs = groups.map(|group| Job::program(group, "job", Command::new("true"))).into();
+
+        let taken = [1, 0, 0, 0].map(|lane| take_next(&mut jobs, lane).map(|job| job.group));
+
+        assert_eq!(taken, [Some(Group::Keda), Some(Group::Operator), Some(Group::Keda), None]);
+    }
 
     #[test]
     fn a_group_that_ran_no_test_fails() {
