@@ -25,6 +25,10 @@ const CONTROLLERS: &str = "deployment-controller,replicaset-controller,\
     job-controller,resourcequota-controller,node-lifecycle-controller,\
     clusterrole-aggregation-controller,serviceaccount-token-controller";
 
+/// No test asks the controllers or the scheduler for their health or metrics. To serve those, each
+/// would first generate two RSA keys.
+const NO_SERVER: &str = "--secure-port=0";
+
 pub(super) struct ControlPlane {
     pub(super) access: Access,
     pub(super) authority: Authority,
@@ -274,16 +278,12 @@ impl Starter<'_> {
         let mut command = self.command(Binary::KubeControllerManager)?;
         command.args([
             &format!("--kubeconfig={kubeconfig}"),
-            &format!("--authentication-kubeconfig={kubeconfig}"),
-            &format!("--authorization-kubeconfig={kubeconfig}"),
             &format!("--root-ca-file={}", folder.join("ca.crt").display()),
             &format!("--service-account-private-key-file={}", folder.join("sa.key").display()),
-            &format!("--cert-dir={}", self.folder("controller-manager")?),
             &format!("--controllers={CONTROLLERS}"),
             "--use-service-account-credentials",
             "--leader-elect=false",
-            "--bind-address=127.0.0.1",
-            &format!("--secure-port={}", free_port()?),
+            NO_SERVER,
             "--horizontal-pod-autoscaler-sync-period=2s",
             "--horizontal-pod-autoscaler-downscale-stabilization=1s",
             "--kube-api-qps=500",
@@ -308,12 +308,8 @@ impl Starter<'_> {
         let mut command = self.command(Binary::KubeScheduler)?;
         command.args([
             &format!("--kubeconfig={kubeconfig}"),
-            &format!("--authentication-kubeconfig={kubeconfig}"),
-            &format!("--authorization-kubeconfig={kubeconfig}"),
-            &format!("--cert-dir={}", self.folder("scheduler")?),
             "--leader-elect=false",
-            "--bind-address=127.0.0.1",
-            &format!("--secure-port={}", free_port()?),
+            NO_SERVER,
             "--kube-api-qps=500",
             "--kube-api-burst=1000",
         ]);

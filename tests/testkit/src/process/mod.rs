@@ -6,13 +6,13 @@
 //! keeps the logs, and removes the folder. If the supervisor is killed too, the next run finds the
 //! unlocked folder and does the same: see [`stale`].
 
+mod ports;
 mod stale;
 mod supervisor;
 
 use std::{
     fs::{self, File},
     io::Write as _,
-    net::{Ipv4Addr, TcpListener},
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
@@ -26,6 +26,7 @@ use std::{
 use belay_components::Cache;
 
 use crate::{TestbedError, wait};
+pub use ports::{free_port, require_port};
 use supervisor::Supervisor;
 
 /// The environment variable that identifies a run's processes during cleanup.
@@ -208,37 +209,6 @@ impl Drop for Process {
     }
 }
 
-/// The ports for test servers. They are below the ephemeral range (from 32768 on Linux, 49152
-/// elsewhere), so that no outgoing connection takes one between our check and the server's start.
-const PORTS: std::ops::Range<u32> = 10_240..32_000;
-
-/// Returns a loopback port that was free a moment ago. One process never gets the same port twice.
-///
-/// Each process starts at a different offset in the range. If another process still takes the port
-/// first, the component exits with "address already in use".
-pub fn free_port() -> Result<u16, TestbedError> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let size = PORTS.end - PORTS.start;
-    let first = std::process::id().wrapping_mul(97);
-    let mut last_error = std::io::ErrorKind::AddrInUse.into();
-    for _ in 0..size {
-        let number = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        let Ok(port) = u16::try_from(PORTS.start + number % size) else { continue };
-        match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            Ok(_) => return Ok(port),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(TestbedError::NoPort(last_error))
-}
-
-/// Fails if `port` is in use.
-pub fn require_port(name: &str, port: u16) -> Result<(), TestbedError> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .map(drop)
-        .map_err(|_| TestbedError::PortTaken { name: name.to_owned(), port })
-}
-
 /// Writes a file of the run, readable by its owner alone.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), TestbedError> {
     use std::os::unix::fs::OpenOptionsExt as _;
@@ -250,24 +220,4 @@ pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), TestbedError>
         .open(path)
         .and_then(|mut file| file.write_all(text.as_bytes()))
         .map_err(TestbedError::file("write", path))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn free_ports_are_distinct_and_never_in_use() {
-        let ports: Vec<_> = (0..50).map(|_| free_port().unwrap()).collect();
-        let mut distinct = ports.clone();
-        distinct.sort_unstable();
-        distinct.dedup();
-        assert_eq!(distinct.len(), ports.len());
-        assert!(ports.iter().all(|port| PORTS.contains(&u32::from(*port))));
-
-        let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, free_port().unwrap())).unwrap();
-        let taken = taken.local_addr().unwrap().port();
-        assert!((0..50).all(|_| free_port().unwrap() != taken));
-        require_port("etcd", taken).unwrap_err();
-    }
 }
