@@ -36,7 +36,12 @@ impl Scaling {
     /// share the metrics.
     pub async fn start(cluster: &'static Cluster, namespace: &str) -> Result<Self> {
         static METRICS: OnceCell<ExternalMetrics> = OnceCell::const_new();
-        let metrics = METRICS.get_or_try_init(|| ExternalMetrics::start(cluster)).await?;
+        let prepare = async || {
+            Keda::apply_crds(cluster).await?;
+            ExternalMetrics::start(cluster).await
+        };
+        let metrics = METRICS.get_or_try_init(prepare).await?;
+
         let keda = Keda::of_namespace(cluster, namespace).await?;
         let client = cluster.admin()?;
         let log = Log::open(&client, namespace).await?;

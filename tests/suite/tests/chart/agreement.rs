@@ -24,6 +24,7 @@ use tempfile::TempDir;
 
 use crate::guard::{BELAY_TIMEOUT, guarded};
 
+const APPLY: &str = "apply --validate=false --openapi-patch=false -f-";
 const MODES: [&str; 3] = ["apply", "manual", "observe"];
 const PLACES: [&str; 3] = ["workload", "pods", "kubectl"];
 
@@ -106,7 +107,7 @@ impl Team<'_> {
             return self.helm(major, &format!("{upgrade} {} . {flags}", self.release)).await;
         }
         let Some(options) = options else {
-            return self.kubectl("apply --validate=false -f-", text).await;
+            return self.kubectl(APPLY, text).await;
         };
 
         let mut belay = tokio::process::Command::new(helms::belay()?);
@@ -115,7 +116,7 @@ impl Team<'_> {
         belay.stdin(fs::File::open(file)?).stdout(Stdio::piped()).stderr(Stdio::piped());
         let ended = belay.spawn()?.wait_with_output().await?;
         ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
-        self.kubectl("apply --validate=false -f-", String::from_utf8(ended.stdout)?).await
+        self.kubectl(APPLY, String::from_utf8(ended.stdout)?).await
     }
 
     fn render(&self, manifests: Manifests) -> String {

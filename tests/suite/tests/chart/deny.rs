@@ -21,14 +21,18 @@ use crate::{
 
 const ACCEPT: &str = "--post-renderer-args=--accept-image";
 
-fn deployment(name: &str, image: &str, annotations: &Value) -> String {
+fn deployment(name: &str, image: &str, annotations: &Value, replicas: u8) -> String {
     let deployment = json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": { "name": name, "annotations": annotations },
-        "spec": { "selector": { "matchLabels": { "app": name } }, "template": {
-            "metadata": { "labels": { "app": name } },
-            "spec": { "containers": [{ "name": "app", "image": image }] },
-        }},
+        "spec": {
+            "replicas": replicas,
+            "selector": { "matchLabels": { "app": name } },
+            "template": {
+                "metadata": { "labels": { "app": name } },
+                "spec": { "containers": [{ "name": "app", "image": image }] },
+            },
+        },
     });
     deployment.to_string()
 }
@@ -41,7 +45,7 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
     // A command of kubectl, and whether its manifest has the annotation `checked`.
     const HELM: (&str, bool) = ("replace --field-manager=helm", false);
     const CHECKED: (&str, bool) = (HELM.0, true);
-    const APPLY: (&str, bool) = ("apply", false);
+    const APPLY: (&str, bool) = ("apply --openapi-patch=false", false);
     const SERVER_SIDE: (&str, bool) = ("apply --server-side --force-conflicts", false);
     const PAST: &str = "2020-01-01T00:00:00Z";
     const FUTURE: &str = "2200-01-01T00:00:00.5Z";
@@ -126,7 +130,7 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
             let image = format!("host:5000/web:{tag}");
             let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
             let kubectl = kubectl.args(["-n", &bed.namespace, "-f-", "-o=jsonpath={.spec..image}"]);
-            let input = deployment(&format!("d{number}"), &image, &annotations);
+            let input = deployment(&format!("d{number}"), &image, &annotations, 0);
             anyhow::Ok(kubectl.arg("--validate=false").input(input).run().await?)
         };
         send(("create --save-config", true), before).await?.ok()?;
@@ -206,7 +210,10 @@ async fn a_current_file_without_the_pipe_is_refused_and_the_printed_pipe_works(
 
     // Writes the tag into the file, and runs the command as a person would.
     let run = async |command: &str, tag: &str| {
-        fs::write(home.path().join("FILE"), deployment("web", &story.bed.image(tag), &settings))?;
+        fs::write(
+            home.path().join("FILE"),
+            deployment("web", &story.bed.image(tag), &settings, 1),
+        )?;
         let command = format!("{} {method}", command.replace("CONTEXT", context.trim()));
         let mut shell = tokio::process::Command::new("/bin/sh");
         shell.args(["-c", &command]).current_dir(&home).env_clear();

@@ -440,7 +440,7 @@ async fn each_message_is_one_short_line_with_a_way_through(
         });
         let sent = bed.wait("a write that meets no other", || async {
             let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
-            let kubectl = kubectl.args(["-n", &bed.namespace, "--filename=-"]);
+            let kubectl = kubectl.args(["-n", &bed.namespace, "--validate=false", "--filename=-"]);
             let ended = kubectl.input(deployment.to_string()).run().await?;
             ensure!(!ended.stderr.contains("the object has been modified"), "{ended:?}");
             Ok(ended)

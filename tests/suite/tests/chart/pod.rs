@@ -381,7 +381,7 @@ async fn the_notes_say(#[case] values: Value, #[case] says: &str) -> Result<()> 
         let tool = tool.arg(belay_testkit::operator::chart());
         let tool = tool.args(["--namespace", NAMESPACE, "--dry-run=client", "--values", "-"]);
         // A dry run also queries the API server, where other tests install the CRDs.
-        let tool = tool.args(["--set", "crds.install=false"]);
+        let tool = tool.args(["--set", "crds.install=false", "--disable-openapi-validation"]);
         let text = tool.input(values.to_string()).ok().await?;
         let notes = text.split_once("\nNOTES:\n").map(|(_, notes)| notes).unwrap_or_default();
         ensure!(notes.contains(says), "{notes}");

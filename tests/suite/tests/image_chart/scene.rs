@@ -56,6 +56,7 @@ impl Scene {
         let tool = self.cluster.tool(self.helm.binary())?;
         let kind = format!("kind={:?}", self.kind);
         let tool = tool.args([verb, WEB]).arg(self.chart.path()).args(["--set", &kind]);
+        let tool = tool.arg("--disable-openapi-validation");
         Ok(tool.args(words).args(["-n", &self.namespace]).run().await?)
     }
 

@@ -58,7 +58,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
     roll(&bed, "v1.1.0").await?;
     wait_for_event(&bed, "RolledUnpaused", &["Warning", "KEDA is not installed"]).await?;
     // Installed: the next rollout finds it.
-    let keda = Keda::of_namespace(world.cluster, &bed.namespace).await?;
+    let keda = Keda::start(world.cluster).await?;
     let client = world.cluster.admin()?;
     let objects: kube::Api<kube::api::DynamicObject> = kube::Api::namespaced_with(
         client,

@@ -1,4 +1,7 @@
 //! Before Kubernetes 1.37, HPAs have neither a generation nor an observed generation.
+//!
+//! On CI's Kubernetes, the other tests of the pause check the same. This test also does so on newer
+//! versions.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
@@ -18,12 +21,11 @@ use kube::{
 use crate::scene::{HPA, WEB, until_let_go};
 
 #[tokio::test]
-async fn without_generations_a_pause_is_proven_by_what_the_hpa_is_to_do() -> Result<()> {
+async fn exhaustive_without_generations_a_pause_is_proven_by_what_the_hpa_is_to_do() -> Result<()> {
     let options = Options { without_features: &["HPAGeneration"], ..Options::default() };
     let bed = Bed::apart_with("old", options).await?;
     let world = bed.world;
-    Keda::apply_crds(world.cluster).await?;
-    let _keda = Keda::of_namespace(world.cluster, &bed.namespace).await?;
+    let _keda = Keda::start(world.cluster).await?;
     bed.release("v1.0.0").await?;
     bed.create(&bed.web("1.0.0").annotation("belay.dev/scaledobject", WEB), "helm").await?;
     let objects: Api<DynamicObject> =

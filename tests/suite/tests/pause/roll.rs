@@ -5,7 +5,7 @@ use belay_suite::{
     keda::{MANAGER, SCALE_IN},
     operator::{
         Running, Wiring,
-        support::{release_name, roll, target},
+        support::{events, release_name, roll, target, wait_for_event},
     },
 };
 use belay_testkit::objects::Workload;
@@ -43,6 +43,11 @@ async fn a_rollout_begins_frozen_and_ends_resumed() -> Result<()> {
     assert_eq!(target(&scene, WEB).await?.pause, None);
     scene.scaling.metric(WEB, 5);
     scene.scaling.until_replicas(WEB, 1).await?;
+
+    wait_for_event(&scene, "Pausing", &[WEB]).await?;
+    for note in ["RolledUnpaused", "ResumeUnproven"] {
+        ensure!(events(&scene, note).await?.is_empty(), "{note}");
+    }
     operator.stop().await
 }
 

@@ -31,7 +31,7 @@ metadata:
   {{ if not (or $.Values.unfollowed (eq $name "cache")) }}annotations: {belay.dev/repo: acme/web, belay.dev/bake: 1s, belay.dev/hooks: skip}{{ end }}
 spec:
   paused: {{ not $.Values.runs }}
-  replicas: {{ if and $.Values.stopped (eq $name "cache") }}0{{ else }}2{{ end }}
+  replicas: {{ if ne $name "cache" }}1{{ else if $.Values.stopped }}0{{ else }}2{{ end }}
   selector: {matchLabels: {app: {{ $name }}}}
   template:
     metadata: {labels: {app: {{ $name }}}}

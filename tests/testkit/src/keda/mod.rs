@@ -54,18 +54,14 @@ impl Keda {
     /// Applies KEDA's CRDs from its module, then starts an operator for all namespaces and waits
     /// for its health probe.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
-        Self::install(cluster, String::new()).await
-    }
-
-    /// Like `start`, for one namespace. Such operators in one cluster do not see each other's
-    /// objects.
-    pub async fn of_namespace(cluster: &Cluster, namespace: &str) -> Result<Self, TestbedError> {
-        Self::install(cluster, namespace.to_owned()).await
-    }
-
-    async fn install(cluster: &Cluster, watched: String) -> Result<Self, TestbedError> {
         Self::apply_crds(cluster).await?;
+        Self::of_namespace(cluster, "").await
+    }
 
+    /// Starts an operator for one namespace, in a cluster that has the CRDs. Such operators do not
+    /// see each other's objects.
+    pub async fn of_namespace(cluster: &Cluster, namespace: &str) -> Result<Self, TestbedError> {
+        let watched = namespace.to_owned();
         let client = cluster.admin()?;
         let namespace = json!({
             "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE },

@@ -36,7 +36,7 @@ use self::{
     side::{Kind, Objects, Side},
 };
 use crate::{
-    release::{HOOK, Mode, Release, alerts},
+    release::{HOOK, Mode, alerts},
     story::{ALL, DEFAULT},
 };
 
@@ -718,8 +718,8 @@ impl Comparison {
 /// rollback, an upgrade to the old chart repairs both releases.
 async fn play(mode: Mode, seed: usize) -> Result<usize> {
     let mut comparison = Comparison {
-        plain: Side { release: Release::without_controllers(mode).await?, flags: "" },
-        belay: Side { release: Release::without_controllers(mode).await?, flags: ALL },
+        plain: Side::new(mode, "").await?,
+        belay: Side::new(mode, ALL).await?,
         random: SplitMix64::new(seed as u64),
         last_number: 0,
         chart: Objects::new(),

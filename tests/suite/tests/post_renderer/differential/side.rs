@@ -9,7 +9,7 @@ use belay_testkit::{
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api, ResourceExt as _,
+    Api, Client, ResourceExt as _,
     api::{
         ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams,
         PostParams,
@@ -171,15 +171,21 @@ pub(super) type Objects = BTreeMap<String, (Kind, Option<u16>)>;
 pub(super) struct Side {
     pub(super) release: Release,
     pub(super) flags: &'static str,
+    client: Client,
 }
 
 impl Side {
+    pub(super) async fn new(mode: Mode, flags: &'static str) -> Result<Self> {
+        let release = Release::without_controllers(mode).await?;
+        let client = release.cluster.admin()?;
+        Ok(Self { release, flags, client })
+    }
+
     fn api(&self, kind: Kind) -> Result<Api<DynamicObject>> {
         let object: DynamicObject = serde_json::from_value(kind.object("a", 0).0)?;
         let kind = GroupVersionKind::try_from(object.types.context("no kind")?)?;
-        let client = self.release.cluster.admin()?;
         let resource = ApiResource::from_gvk(&kind);
-        Ok(Api::namespaced_with(client, &self.release.namespace, &resource))
+        Ok(Api::namespaced_with(self.client.clone(), &self.release.namespace, &resource))
     }
 
     pub(super) async fn live(&self) -> Result<Objects> {
@@ -302,8 +308,7 @@ impl Side {
     }
 
     pub(super) async fn deployed_revision(&self) -> Result<String> {
-        let records: Api<Secret> =
-            Api::namespaced(self.release.cluster.admin()?, &self.release.namespace);
+        let records: Api<Secret> = Api::namespaced(self.client.clone(), &self.release.namespace);
         let labels = format!("status=deployed,name={}", self.release.name);
         let deployed = records.list_metadata(&ListParams::default().labels(&labels)).await?;
         let version = deployed.iter().find_map(|record| record.labels().get("version"));

@@ -415,7 +415,10 @@ impl World {
         let mut before = self.observe();
         for _ in 0..60 {
             let plan = plan(&before, &settings, self.now());
-            self.carry_out(&plan);
+            if !self.carry_out(&plan) {
+                return;
+            }
+
             let after = self.observe();
             if after == before {
                 return;
@@ -426,7 +429,8 @@ impl World {
         panic!("the operator does not come to rest: {:?}", plan(&before, &settings, self.now()));
     }
 
-    fn carry_out(&mut self, plan: &Plan) {
+    /// Returns whether the plan asked for anything.
+    fn carry_out(&mut self, plan: &Plan) -> bool {
         for lookup in &plan.lookups {
             self.look_up(lookup);
         }
@@ -439,7 +443,10 @@ impl World {
             self.status_writes += 1;
         } else if let Some(step) = &plan.idle_step {
             self.act(step);
+        } else {
+            return !plan.lookups.is_empty();
         }
+        true
     }
 
     fn look_up(&mut self, lookup: &Lookup) {
