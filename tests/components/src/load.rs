@@ -15,6 +15,8 @@ pub struct Load {
     pub tests: usize,
     /// Control planes that belong to a single test, in all executables together.
     pub private_clusters: usize,
+    /// Cores that one server may use at once.
+    pub cores_of_a_server: usize,
     /// Cases that one test plays side by side, and that keep a core busy with Helm.
     pub busy_cases: usize,
     /// Cases that one test plays side by side, and that mostly wait for the operator.
@@ -32,6 +34,7 @@ impl Load {
             heavy_executables: cores.min(2),
             tests: 2 * cores + 1,
             private_clusters: cores + 1,
+            cores_of_a_server: cores.div_ceil(2),
             busy_cases: cores,
             waiting_cases: 4 * cores,
         }

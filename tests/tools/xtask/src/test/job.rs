@@ -17,6 +17,7 @@ use super::{
     Group,
     executables::TestBinary,
     output::{self, Failure},
+    scheduling,
 };
 use crate::{
     cargo::{Cargo, Profile},
@@ -82,6 +83,7 @@ impl Job {
         let mut command = cargo.child(&binary.executable);
         if group.has_cluster() {
             command.arg(format!("--test-threads={}", Load::of_this_machine().tests));
+            scheduling::limit_go(&mut command);
         }
         // The tests that compile must not inherit the variable that unlocks this option.
         if !matches!(group, Group::Packages | Group::Upgrade) {

@@ -7,8 +7,9 @@ mod job;
 mod output;
 mod record;
 mod report;
+mod scheduling;
 
-use std::{fs, path::Path, process::ExitCode, sync::Mutex, thread, time::Duration};
+use std::{path::Path, process::ExitCode, sync::Mutex, thread, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use belay_components::{Component, Load};
@@ -167,7 +168,7 @@ fn run_groups(
         job.group == Group::Browser || (is_long && ALONE.contains(&&*job.name))
     };
     let (alone, shared) = jobs.into_iter().partition(is_alone);
-    relax_timers();
+    scheduling::prefer_throughput();
     report::heading();
     run_all(alone, 1, run_job)?;
     run_all(shared, lanes(groups), run_job)?;
@@ -182,13 +183,6 @@ fn run_groups(
         }
     }
     Ok(finished)
-}
-
-/// Lets Linux end the sleeps of this process and its children up to 2 ms late. Each busy Go program
-/// would otherwise wake thousands of times a second, which causes half of all context switches.
-fn relax_timers() {
-    // Other systems lack this file, and the tests pass without the setting.
-    let _ = fs::write("/proc/self/timerslack_ns", "2000000");
 }
 
 fn repeat_failures(
