@@ -13,10 +13,9 @@ use crate::TestbedError;
 const DEADLINE: Duration = Duration::from_mins(5);
 
 /// Variables with which Helm and kubectl start sooner. The tests start them thousands of times.
-pub const QUICK_START: [(&str, &str); 4] = [
-    // They exit before garbage collection or a second core would pay off.
+pub const QUICK_START: [(&str, &str); 3] = [
+    // They exit before garbage collection would pay off.
     ("GOGC", "1000"),
-    ("GOMAXPROCS", "1"),
     ("KUBECTL_KUBERC", "false"),
     // Both spend a third of their start on loading kubectl's help texts, even the English ones.
     // This language has the fewest, and their messages stay English. Other programs find no locale

@@ -122,6 +122,8 @@ impl Session {
             .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
             .env("KUBECONFIG", &kubeconfig)
             .envs(QUICK_START)
+            // The test runner sets this for the programs that inherit its environment.
+            .env("GOMAXPROCS", "1")
             .envs(self.variables.iter().map(|(name, value)| (name, value)));
         Shell::start(&mut bash, &self.folder).await
     }
