@@ -1,5 +1,5 @@
-//! The tests keep dozens of Go programs busy on few cores. By default, those programs interrupt each
-//! other so often that switching between them takes a seventh of the processor's time.
+//! The tests keep dozens of Go programs busy on few cores. By default, those programs interrupt
+//! each other so often that switching between them takes a seventh of the processor's time.
 
 use std::{fs, process::Command};
 
