@@ -21,20 +21,15 @@ use crate::{
 
 const ACCEPT: &str = "--post-renderer-args=--accept-image";
 
-fn deployment(name: &str, image: &str, annotations: &Value, replicas: u8) -> String {
-    let deployment = json!({
+fn deployment(name: &str, image: &str, annotations: &Value) -> Value {
+    json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": { "name": name, "annotations": annotations },
-        "spec": {
-            "replicas": replicas,
-            "selector": { "matchLabels": { "app": name } },
-            "template": {
-                "metadata": { "labels": { "app": name } },
-                "spec": { "containers": [{ "name": "app", "image": image }] },
-            },
-        },
-    });
-    deployment.to_string()
+        "spec": { "selector": { "matchLabels": { "app": name } }, "template": {
+            "metadata": { "labels": { "app": name } },
+            "spec": { "containers": [{ "name": "app", "image": image }] },
+        }},
+    })
 }
 
 #[rstest]
@@ -130,8 +125,9 @@ async fn only_an_undo_or_an_accepted_image_passes(#[case] guard: &str) -> Result
             let image = format!("host:5000/web:{tag}");
             let kubectl = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' '));
             let kubectl = kubectl.args(["-n", &bed.namespace, "-f-", "-o=jsonpath={.spec..image}"]);
-            let input = deployment(&format!("d{number}"), &image, &annotations, 0);
-            anyhow::Ok(kubectl.arg("--validate=false").input(input).run().await?)
+            let mut input = deployment(&format!("d{number}"), &image, &annotations);
+            input["spec"]["replicas"] = 0.into();
+            anyhow::Ok(kubectl.arg("--validate=false").input(input.to_string()).run().await?)
         };
         send(("create --save-config", true), before).await?.ok()?;
 
@@ -210,10 +206,8 @@ async fn a_current_file_without_the_pipe_is_refused_and_the_printed_pipe_works(
 
     // Writes the tag into the file, and runs the command as a person would.
     let run = async |command: &str, tag: &str| {
-        fs::write(
-            home.path().join("FILE"),
-            deployment("web", &story.bed.image(tag), &settings, 1),
-        )?;
+        let manifest = deployment("web", &story.bed.image(tag), &settings);
+        fs::write(home.path().join("FILE"), manifest.to_string())?;
         let command = format!("{} {method}", command.replace("CONTEXT", context.trim()));
         let mut shell = tokio::process::Command::new("/bin/sh");
         shell.args(["-c", &command]).current_dir(&home).env_clear();

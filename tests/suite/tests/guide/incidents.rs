@@ -71,7 +71,7 @@ $ upgrade && runs 1.0.1",
         session: "\
 $ upgrade --set resources.limits.memory=128Mi
 $ eventually '[ \"$(healthy_template)\" != $healthy ]' && become out-of-memory
-$ target_says 'keeps crashing: .*OOMKilled'
+$ watch_target web 2m yaml 'keeps crashing: .*OOMKilled'
 $ kubectl release why web
 shop/web … No pod is ready.
 …
@@ -147,7 +147,7 @@ Succeeded",
         session: "\
 $ kubectl create quota none --hard=pods=0 && eventually 'kubectl get quota none | grep -q /0'
 $ kubectl delete pods --all
-$ target_says 'reason: Outage'
+$ watch_target web 2m yaml 'reason: Outage'
 $ kubectl release why web
 shop/web … No pod is ready.
 …
