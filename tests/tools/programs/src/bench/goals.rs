@@ -7,7 +7,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 68] = [
+pub const FIGURES: [Figure; 69] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -50,12 +50,18 @@ pub const FIGURES: [Figure; 68] = [
         at_most: 10.0,
         measure: Measure::Seconds(operator::can_roll_back),
     },
-    // The operator's CPU time per target, when one release reaches this many targets without pods.
+    // What the operator spends on each target, when one release reaches 50 targets without pods.
     Figure {
-        name: "operator/release-cpu-50",
-        at_most: 20.0,
-        measure: Measure::Milliseconds(|| operator::release_cpu(50, false)),
+        name: "operator/update-cpu",
+        at_most: 12.0,
+        measure: Measure::Milliseconds(operator::update_cpu),
     },
+    Figure {
+        name: "operator/update-requests",
+        at_most: 20.0,
+        measure: Measure::Count(operator::update_requests),
+    },
+    // The same CPU time with 300 targets, and with 50 that form one group.
     Figure {
         name: "operator/release-cpu-300",
         at_most: 20.0,

@@ -8,6 +8,9 @@ use kube::Client;
 /// The resources that the operator writes, other than its Lease.
 const WRITTEN: [&str; 5] = ["deployments", "releases", "rollbacks", "releasetargets", "events"];
 const WRITES: [&str; 6] = ["POST", "PUT", "PATCH", "APPLY", "DELETE", "DELETECOLLECTION"];
+/// The resources that the operator reads for an update, besides those that it writes.
+const READ: [&str; 5] = ["namespaces", "pods", "replicasets", "secrets", "serviceaccounts"];
+const READS: [&str; 3] = ["GET", "LIST", "WATCH"];
 
 /// Resident memory of a process, in bytes.
 pub(super) fn resident(process: u32) -> Result<f64> {
@@ -50,6 +53,32 @@ pub(super) async fn writes(client: &Client) -> Result<f64> {
     Ok(count(&read_metrics(client).await?))
 }
 
+/// The API server's count of the requests that the operator sends for targets without pods. A watch
+/// counts once it has ended.
+pub(super) async fn operator_requests(client: &Client) -> Result<f64> {
+    let metrics = read_metrics(client).await?;
+    Ok(metrics.lines().filter(|line| is_from_operator(line)).filter_map(value).sum())
+}
+
+/// The metrics do not name the client, so this tells the operator's requests by what they ask for.
+fn is_from_operator(line: &str) -> bool {
+    if !line.starts_with("apiserver_request_total{") {
+        return false;
+    }
+
+    let is_written_resource = has_label(line, "resource", &WRITTEN);
+    if has_label(line, "verb", &READS) {
+        // Caches and the benchmark itself read all namespaces at once.
+        let is_cluster_wide = has_label(line, "scope", &["cluster"]);
+        return !is_cluster_wide && (is_written_resource || has_label(line, "resource", &READ));
+    }
+
+    // Only the Deployment controller replaces a Deployment or its status.
+    let replaces_deployment =
+        has_label(line, "resource", &["deployments"]) && has_label(line, "verb", &["PUT"]);
+    is_written_resource && !replaces_deployment
+}
+
 /// The API server's count of requests for the logs of pods.
 pub(super) async fn log_reads(client: &Client) -> Result<f64> {
     let is_log_read = |line: &&str| {
@@ -68,14 +97,16 @@ fn value(line: &str) -> Option<f64> {
     line.rsplit(' ').next()?.parse().ok()
 }
 
+/// Whether a line of the metrics has one of these values for a label.
+fn has_label(line: &str, label: &str, values: &[&str]) -> bool {
+    values.iter().any(|value| line.contains(&format!("{label}=\"{value}\"")))
+}
+
 fn count(metrics: &str) -> f64 {
     let is_write = |line: &&str| {
-        let has = |label: &str, values: &[&str]| {
-            values.iter().any(|value| line.contains(&format!("{label}=\"{value}\"")))
-        };
         line.starts_with("apiserver_request_total{")
-            && has("verb", &WRITES)
-            && has("resource", &WRITTEN)
+            && has_label(line, "verb", &WRITES)
+            && has_label(line, "resource", &WRITTEN)
             && !line.contains("subresource=\"scale\"")
     };
     metrics.lines().filter(is_write).filter_map(value).sum()
@@ -95,6 +126,24 @@ apiserver_request_total{code=\"200\",resource=\"releases\",subresource=\"\",verb
 apiserver_request_total{code=\"200\",resource=\"leases\",subresource=\"\",verb=\"PUT\"} 60\n\
 apiserver_request_duration_count{resource=\"deployments\",verb=\"PATCH\"} 70\n";
         assert!((count(metrics) - 7.0).abs() < f64::EPSILON);
+    }
+
+    #[test]
+    fn only_the_requests_of_the_operator_count_as_its_own() {
+        for (verb, resource, scope, expected) in [
+            ("APPLY", "deployments", "resource", true),
+            ("PUT", "releases", "resource", true),
+            ("GET", "namespaces", "resource", true),
+            ("WATCH", "pods", "namespace", true),
+            ("LIST", "releasetargets", "cluster", false),
+            ("PUT", "deployments", "resource", false),
+            ("POST", "replicasets", "resource", false),
+            ("PUT", "leases", "resource", false),
+        ] {
+            let labels = format!(r#"resource="{resource}",scope="{scope}",verb="{verb}""#);
+            let line = format!("apiserver_request_total{{{labels}}} 1");
+            assert_eq!(is_from_operator(&line), expected, "{line}");
+        }
     }
 
     #[test]

@@ -18,7 +18,7 @@ use anyhow::{Result, anyhow};
 use belay_testkit::wait;
 
 pub use self::{
-    fleet::release_cpu,
+    fleet::{release_cpu, update_cpu, update_requests},
     kinds::kinds_memory,
     many_releases::releases_memory,
     moves::{
