@@ -497,7 +497,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     fn parse_error(&self, node: NodeId, reason: &str) -> ParseError {
-        ParseError { offset: self.tree.nodes[node].span.start, reason: reason.to_owned() }
+        ParseError::new(self.tree.nodes[node].span.start, reason)
     }
 }
 

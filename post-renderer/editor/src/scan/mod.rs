@@ -262,7 +262,7 @@ pub(crate) fn read_document(
         Ok(text) => text,
         Err(error) if looks_like_workload(body) => {
             let offset = document.body_start + error.valid_up_to();
-            return Err(unreadable(ParseError { offset, reason: "not UTF-8".to_owned() }));
+            return Err(unreadable(ParseError::new(offset, "not UTF-8")));
         }
         Err(_) => return Ok(Vec::new()),
     };
@@ -299,7 +299,7 @@ pub(crate) fn read_document(
         }
         // A document that is nested too deeply is not given to libyaml, which is slow on deep
         // nesting.
-        Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
+        Err(parse_error) if parse_error.is_too_deep => Err(unreadable(parse_error)),
         Err(parse_error) => {
             workloads_by_libyaml(&standard, parse_error.offset, document_index, prefix)
                 .ok_or_else(|| unreadable(parse_error))
@@ -328,7 +328,7 @@ fn workloads_in(
         && let Some(offset) = find_unicode_line_break(text.as_bytes())
     {
         let reason = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
-        return Err(ParseError { offset: base + offset, reason: reason.to_owned() });
+        return Err(ParseError::new(base + offset, reason));
     }
 
     if tree.aliased_node_count > MAX_ALIASED_NODES {

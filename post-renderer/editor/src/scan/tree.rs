@@ -116,17 +116,19 @@ pub(crate) struct ParseError {
     /// Offset into the input.
     pub(crate) offset: usize,
     pub(crate) reason: String,
+    /// Whether the document exceeds [`MAX_NESTING`], as opposed to having invalid syntax.
+    pub(super) is_too_deep: bool,
 }
 
 impl ParseError {
-    /// Whether the document exceeds [`MAX_NESTING`], as opposed to having invalid syntax.
-    pub(super) fn is_too_deep(&self) -> bool {
-        self.reason == too_deep_reason()
+    pub(super) fn new(offset: usize, reason: impl Into<String>) -> Self {
+        Self { offset, reason: reason.into(), is_too_deep: false }
     }
-}
 
-fn too_deep_reason() -> String {
-    format!("nested deeper than {MAX_NESTING} levels")
+    fn too_deep(offset: usize) -> Self {
+        let reason = format!("nested deeper than {MAX_NESTING} levels");
+        Self { offset, reason, is_too_deep: true }
+    }
 }
 
 /// The first document of a text.
@@ -205,14 +207,14 @@ pub(crate) fn build(text: &str, base: usize, retain: Retain) -> (Tree<'_>, Resul
         let result = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
             Ok((event, span)) => builder.handle(event, span),
-            Err(error) => Err(ParseError {
-                offset: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
-                reason: if *error.kind() == ErrorKind::RecursionLimitExceeded {
-                    too_deep_reason()
+            Err(error) => {
+                let offset = base + error.marker().byte_offset().unwrap_or(0).min(text.len());
+                if *error.kind() == ErrorKind::RecursionLimitExceeded {
+                    Err(ParseError::too_deep(offset))
                 } else {
-                    error.info()
-                },
-            }),
+                    Err(ParseError::new(offset, error.info()))
+                }
+            }
         };
         if let Err(parse_error) = result {
             return (builder.tree, Err(parse_error));
@@ -271,7 +273,7 @@ impl<'a> Builder<'a> {
         anchor: AnchorId,
     ) -> Result<(), ParseError> {
         if self.stack.len() >= MAX_NESTING {
-            return Err(ParseError { offset: span.start, reason: too_deep_reason() });
+            return Err(ParseError::too_deep(span.start));
         }
 
         let is_mapping = matches!(kind, NodeKind::Mapping { .. });
