@@ -10,7 +10,7 @@ use super::{
     running::Mismatch,
     shape::{Difference, Shape},
 };
-use crate::version::{Rank, Version, suffix::is_plain};
+use crate::version::{Rank, Version, is_plain};
 
 impl Gates<'_> {
     pub(super) fn check_mismatch(&self, candidate: &Ranked<'_>) -> Option<GateRefusal> {

@@ -16,7 +16,7 @@ use crate::{
     annotations::TargetSettings,
     image::is_tag,
     order::starts_with_version,
-    version::{Range, TagPattern, Version, suffix::is_plain},
+    version::{Range, TagPattern, Version, is_plain},
 };
 
 /// How many eligible tags are kept. If all of them are blocked, the target stays on its version.

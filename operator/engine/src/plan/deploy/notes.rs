@@ -8,7 +8,7 @@ use crate::{
     plan::target_view::Target,
     selection::{Obstacle, Selection},
     stored::chosen::OrdinaryRelease,
-    version::suffix::is_plain,
+    version::is_plain,
 };
 
 /// Says that the running tag's record counts it as a wrong version, and how updates go on.

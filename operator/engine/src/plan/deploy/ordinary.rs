@@ -9,7 +9,7 @@ use crate::{
     plan::target_view::Target,
     selection::{Candidate, ListedVersion},
     stored::chosen::{OrdinaryRelease, OrdinaryTags},
-    version::{Rank, TagParts, Version, VersionId, suffix::is_plain},
+    version::{Rank, TagParts, Version, VersionId, is_plain},
 };
 
 /// What is known about the release that a chosen tag counts as.

@@ -10,7 +10,7 @@ use crate::{
     plan::target_view::{Member, Target},
     selection::{Candidate, ListedVersion, RunningImage},
     stored::deploy::{Refusal, RefusalKind},
-    version::{Version, VersionId, suffix::is_plain},
+    version::{Version, VersionId, is_plain},
 };
 
 pub(super) fn candidate(target: &Target<'_>, version: &str, image_tag: &str) -> Candidate {

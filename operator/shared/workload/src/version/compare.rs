@@ -218,3 +218,8 @@ impl fmt::Display for Version {
         Ok(())
     }
 }
+
+/// Whether a tag is a version with nothing after it.
+pub fn is_plain(tag: &str) -> bool {
+    Version::parse(tag).is_some_and(|version| !version.has_suffix())
+}

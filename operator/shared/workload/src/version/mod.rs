@@ -13,7 +13,7 @@ mod template;
 mod words;
 
 pub use self::{
-    compare::{Numbering, Version},
+    compare::{Numbering, Version, is_plain},
     id::{APPLICATION_REVISION, VersionId, is_same_tag},
     number::NumberKind,
     parse::TagParts,

@@ -78,11 +78,6 @@ pub fn may_have_commit(tag: &str) -> bool {
     tag.split(SEPARATORS).any(may_be_commit)
 }
 
-/// Whether a tag is a version with nothing after it.
-pub fn is_plain(tag: &str) -> bool {
-    super::Version::parse(tag).is_some_and(|version| !version.has_suffix())
-}
-
 /// Whether a word, in any case and with any number after it, is one such as `hotfix`.
 pub fn is_hotfix_word(word: &str) -> bool {
     let letters = word.trim_end_matches(|last: char| last.is_ascii_digit());
