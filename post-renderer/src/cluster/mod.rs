@@ -4,6 +4,7 @@
 mod built_in;
 mod client;
 mod config;
+mod config_error;
 mod error;
 mod live;
 mod objects;
@@ -16,7 +17,7 @@ mod write;
 pub use self::{
     client::Cluster,
     config::{Destination, resolve},
-    error::ConfigError,
+    config_error::ConfigError,
     live::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
 };
 pub(crate) use self::{

@@ -6,7 +6,7 @@ use std::{env, ffi::OsString, path::PathBuf, time::Duration};
 use belay_api::AnnotationPrefix;
 use belay_connect::duration::{self, InvalidDuration};
 use belay_render_rules::{
-    accept::AcceptImage,
+    accept_image::AcceptImage,
     owners::{self, KeepField},
 };
 use clap::{

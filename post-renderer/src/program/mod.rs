@@ -3,6 +3,7 @@
 
 mod check;
 pub mod cli;
+mod context;
 mod decide;
 mod edit;
 mod empty;
@@ -17,11 +18,10 @@ use std::{
     process::ExitCode,
 };
 
-use belay_render_rules::Applier;
-
 pub use self::process::{exit, output::FAILURE_LINE};
 use self::{
-    cli::{Cli, Fields, Reporting},
+    cli::{Cli, Reporting},
+    context::Context,
     exit::Exit,
     process::{
         error::RunError,
@@ -31,80 +31,10 @@ use self::{
     },
 };
 use crate::{
-    helm::{Command, Environment, Invocation, Parent, environment, parent},
+    helm::{environment, parent},
     report::Report,
-    scan::{self, Manifest},
+    scan,
 };
-
-/// Everything that is known before the input is read.
-#[derive(Debug)]
-pub(crate) struct Context {
-    cli: Cli,
-    environment: Environment,
-    parent: Parent,
-    /// Whether OpenTofu or Terraform only makes a plan.
-    is_planning: bool,
-    reporter: Reporter,
-}
-
-impl Context {
-    /// Whether Helm is known to install or upgrade with the output, even if only as a dry run.
-    fn is_deploying(&self) -> bool {
-        let command = self.parent.helm().map(|helm| &helm.command);
-        self.parent.embeds_helm() || matches!(command, Some(Command::Install | Command::Upgrade))
-    }
-
-    /// Whether Helm is known to write the output to the cluster. Only then does `belay` write too.
-    fn is_writing(&self) -> bool {
-        let is_dry_run = self.parent.helm().is_some_and(Invocation::is_dry_run);
-        self.is_deploying() && !is_dry_run && !self.is_planning
-    }
-
-    /// Whether this is `helm template --is-upgrade`, with which helm-diff previews an upgrade. A dry
-    /// run of `helm upgrade` is no preview, because it has the upgrade's own flags.
-    fn is_preview(&self) -> bool {
-        let helm = self.parent.helm();
-        !self.cli.explain
-            && helm.is_some_and(|helm| helm.command == Command::Template && helm.is_upgrade)
-    }
-
-    /// Whether the output goes to kubectl, because nothing shows a Helm. A parent that is hidden
-    /// may be one.
-    fn is_pipe(&self, manifest: &Manifest<'_>) -> bool {
-        matches!(self.parent, Parent::Other { .. })
-            && !self.parent.embeds_helm()
-            && self.environment.plugin_name.is_none()
-            && !read::is_from_helm_4(manifest)
-            && !self.cli.explain
-    }
-
-    /// Whose user reads the messages.
-    fn applier(&self, manifest: &Manifest<'_>) -> Applier {
-        if self.is_pipe(manifest) { Applier::Kubectl } else { Applier::Helm }
-    }
-
-    /// Whether Helm may roll back by itself if the upgrade fails. A program that embeds Helm does
-    /// not show its settings, so `belay` assumes that it does.
-    fn may_roll_back_on_failure(&self) -> bool {
-        self.parent.helm().is_none_or(|helm| helm.rollback_on_failure)
-    }
-
-    /// Whether the output gets `belay`'s signature. Every revision that Helm stores does, so that
-    /// the next run and `kubectl release doctor` know that the release uses `belay`. helm-diff's
-    /// preview is signed like the upgrade, or it would always show a difference. With
-    /// `--fields all`, every run signs, because the next one must know which fields were edited.
-    ///
-    /// The exception is a run with `--offline` or `--live`, which does not read the cluster and
-    /// never signs.
-    fn signs(&self) -> bool {
-        if self.cli.offline || self.cli.live.is_some() {
-            return false;
-        }
-
-        let previews_upgrade = self.parent.helm().is_some_and(|helm| helm.is_upgrade);
-        self.is_deploying() || previews_upgrade || self.cli.keeps(Fields::All)
-    }
-}
 
 pub fn main() -> ExitCode {
     let parent_id = parent::id();

@@ -12,6 +12,7 @@ use crate::{
     helm::{Command, DryRun},
     program::{
         Context, check,
+        context::is_from_helm_4,
         decide::Decisions,
         edit, empty,
         process::error::RunError,
@@ -55,7 +56,7 @@ fn run_steps<'i>(
 
     // Helm 3 has written the files by now. Helm 4 writes what it gets back.
     let has_output_dir = context.parent.helm().is_some_and(|helm| helm.has_output_dir);
-    if has_output_dir && !read::is_from_helm_4(manifest) && !context.cli.offline {
+    if has_output_dir && !is_from_helm_4(manifest) && !context.cli.offline {
         let ways = vec![Way::Run(RunWay::RedirectOutput)];
         let problem = Problem::of_run(Harm::Run(RunHarm::OutputDir), ways).harmful();
         // No setting of the run changes these words.

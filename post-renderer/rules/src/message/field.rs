@@ -8,10 +8,9 @@ use super::{
     way::quote_all,
 };
 use crate::{
-    Applier,
-    by_hand::Effect,
-    history::UnknownPrevious,
-    problem::{FieldHarm, FieldWay},
+    helm::history::UnknownPrevious,
+    problem::{Effect, FieldHarm, FieldWay},
+    settings::Applier,
 };
 
 impl Wording<'_> {

@@ -4,10 +4,9 @@ use belay_api::annotations::AnnotationKey;
 
 use super::{Wording, name_few};
 use crate::{
-    Applier,
-    problem::{Difference, Harm, Past, Place, WhyOlder, WhyWaiting},
-    rollback::LossCause,
-    rollout::Rollout,
+    object::rollout::Rollout,
+    problem::{Difference, Harm, LossCause, Past, Place, WhyOlder, WhyWaiting},
+    settings::Applier,
 };
 
 /// A commit or a digest is cut to this many digits, as Git cuts it.

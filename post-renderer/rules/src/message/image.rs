@@ -2,8 +2,8 @@
 
 use super::{WayOut, Wording, harm::shorten_hash};
 use crate::{
-    Applier,
     problem::{ImageHarm, ImageWay},
+    settings::Applier,
 };
 
 impl Wording<'_> {

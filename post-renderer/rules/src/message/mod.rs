@@ -20,8 +20,8 @@ use std::fmt;
 use belay_api::AnnotationPrefix;
 
 use crate::{
-    Settings,
     problem::{Harm, ImageHarm, Problem},
+    settings::Settings,
 };
 
 /// How many characters the first line of a message may have, with names of the usual length.

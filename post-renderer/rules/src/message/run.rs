@@ -2,8 +2,8 @@
 
 use super::{WayOut, Wording};
 use crate::{
-    Applier,
     problem::{RunHarm, RunWay},
+    settings::Applier,
 };
 
 impl Wording<'_> {

@@ -10,20 +10,23 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    Applier, ApplyMode, Followed, ImageQuestion, LiveContainer, LiveObject, LiveState, Mode,
-    ObjectName, Owner,
     chart::{Chart, tests::workloads},
-    chart_tag::{ChartTag, Setback},
-    decide,
-    kept::{KeptImage, share_between_workloads},
-    problem::{Harm, merge},
-    record::Record,
+    helm::record::Record,
+    image::{
+        Followed, ImageQuestion, LiveContainer, LiveObject, LiveState, Owner,
+        chart_tag::{ChartTag, Setback},
+        decide,
+        kept::{KeptImage, share_between_workloads},
+    },
+    object::ObjectName,
+    problem::{Harm, LossCause, RemovedWorkload, merge},
     refusal::{
         Downgrade, PassedImage, Standing, lost_newline, refuse_automatic_rollback,
         refuse_lost_settings,
         tests::{image, kept},
     },
-    rollback::{Danger, LossCause, Removal, RemovedWorkload},
+    rollback::{Danger, Removal},
+    settings::{Applier, ApplyMode, Mode},
 };
 
 const WEB: ObjectName<'_> = ObjectName { kind: "Deployment", namespace: "shop", name: "web" };

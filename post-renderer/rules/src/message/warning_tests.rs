@@ -8,16 +8,16 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    Applier, FieldDecision, FieldVerdict, ObjectName,
-    by_hand::Setting,
-    history::UnknownPrevious,
+    field::{FieldDecision, FieldVerdict, by_hand::Setting, replicas},
+    helm::history::UnknownPrevious,
+    object::{ObjectName, rollout::Rollout},
     problem::{
-        Difference, FieldHarm, FieldWay, HelmRelease, ImageReturn, ImageWay, Past, Place, Purpose,
-        Revision, RollbackHarm, RollbackWay, RunHarm, RunWay, SetImage, Way, WhyWaiting, merge,
+        Difference, FieldHarm, FieldWay, HelmRelease, ImageReturn, ImageWay, LossCause, Past,
+        Place, Purpose, RemovedWorkload, Revision, RollbackHarm, RollbackWay, RunHarm, RunWay,
+        SetImage, Way, WhyWaiting, merge,
     },
-    replicas,
-    rollback::{LossCause, RemovedWorkload, report_kept_workloads},
-    rollout::Rollout,
+    rollback::report_kept_workloads,
+    settings::Applier,
 };
 
 const WEB: ObjectName<'_> = ObjectName { kind: "Deployment", namespace: "shop", name: "web" };

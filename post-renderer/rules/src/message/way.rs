@@ -11,13 +11,12 @@ use serde_json::Value;
 
 use super::{WayOut, Wording, name_few};
 use crate::{
-    Applier, Settings,
     chart::{Chart, ChartWorkload},
     problem::{
-        AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, Request, Revision,
-        Way, harm::version_of,
+        AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, RemovedWorkload,
+        Request, Revision, Way, version_of,
     },
-    rollback::RemovedWorkload,
+    settings::{Applier, Settings},
 };
 
 const RENAME_GUIDE: &str = "docs/recipes/helm.md#removing-or-renaming-a-workload";

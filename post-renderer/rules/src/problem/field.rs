@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 
-use super::Difference;
-use crate::{by_hand::Effect, history::UnknownPrevious, owners::KeepField};
+use super::{Difference, Effect};
+use crate::{helm::history::UnknownPrevious, settings::owners::KeepField};
 
 /// A `manager` is the field manager that has set the live value, and a `cause` is the error of a
 /// read. No harm has the value of a field, which may be secret.

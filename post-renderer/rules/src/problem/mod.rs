@@ -3,27 +3,34 @@
 //! A rule looks at one workload at a time, but a chart gives one tag and one set of annotations to
 //! many. So [`merge`] makes one problem of all those that have the same cause.
 
+mod by_hand;
+mod difference;
 mod field;
-pub(crate) mod harm;
+mod harm;
 mod image;
+mod loss;
 mod rollback;
 mod run;
 mod way;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_api::annotations::AnnotationKey;
 use belay_workload::WorkloadKind;
 
+pub(crate) use self::difference::{short_version_of, version_of};
+use self::way::Scope;
 pub use self::{
+    by_hand::Effect,
+    difference::Difference,
     field::{FieldHarm, FieldWay},
-    harm::{Difference, Harm, Past, Place, WhyOlder, WhyWaiting},
+    harm::{Harm, Past, Place, WhyOlder, WhyWaiting},
     image::{ImageHarm, ImageWay},
+    loss::{LossCause, RemovedWorkload},
     rollback::{ImageReturn, Revision, RollbackHarm, RollbackWay, SetImage},
     run::{RunHarm, RunWay},
     way::{AcceptReason, Addition, Annotation, Condition, HelmRelease, Purpose, Request, Way},
 };
-use crate::{ObjectName, chart::ChartWorkload};
+use crate::object::ObjectName;
 
 /// Something that would go wrong, or that a person should know.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,17 +65,6 @@ impl Subject {
     }
 }
 
-impl From<&ChartWorkload> for Subject {
-    fn from(workload: &ChartWorkload) -> Self {
-        Self {
-            kind: workload.kind.clone(),
-            namespace: workload.namespace.clone(),
-            name: workload.name.clone(),
-            group: workload.setting(AnnotationKey::Group).map(str::to_owned),
-        }
-    }
-}
-
 impl Problem {
     pub fn new(object: ObjectName<'_>, harm: Harm, ways: Vec<Way>) -> Self {
         let subject = Subject {
@@ -78,10 +74,6 @@ impl Problem {
             group: None,
         };
         Self { subject, others: BTreeSet::new(), harm, ways, is_harmful: false }
-    }
-
-    pub(crate) fn of_workload(workload: &ChartWorkload, harm: Harm, ways: Vec<Way>) -> Self {
-        Self { subject: workload.into(), others: BTreeSet::new(), harm, ways, is_harmful: false }
     }
 
     /// A problem of no single object.
@@ -138,15 +130,6 @@ impl Problem {
         self.others.insert(other.subject);
         self.others.remove(&self.subject);
     }
-}
-
-/// Which workloads share a problem.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
-    /// The members of a group. The operator moves them all if it is asked to move one.
-    Group,
-    /// Any workloads of a namespace that have the same ways out.
-    Namespace,
 }
 
 /// Makes one problem of all those with the same cause, in the place of the first.

@@ -3,8 +3,8 @@
 use belay_ownership::FieldPath;
 use serde_json::Value;
 
-use super::HelmRelease;
-use crate::{record::Record, rollback::RemovedWorkload};
+use super::{HelmRelease, RemovedWorkload};
+use crate::helm::record::Record;
 
 /// A `revision` is the one that the rollback returns to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use belay_api::annotations::{AnnotationKey, Approval};
 
-use super::{FieldWay, ImageWay, Revision, RollbackWay, RunWay, Scope};
-use crate::rollback::RemovedWorkload;
+use super::{FieldWay, ImageWay, RemovedWorkload, Revision, RollbackWay, RunWay};
 
 /// A way out of a problem, or one step of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -210,6 +209,15 @@ pub struct Annotation {
 pub struct Addition {
     pub annotation: Annotation,
     pub workloads: Vec<String>,
+}
+
+/// Which workloads share a problem.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// The members of a group. The operator moves them all if it is asked to move one.
+    Group,
+    /// Any workloads of a namespace that have the same ways out.
+    Namespace,
 }
 
 impl Way {

@@ -1,10 +1,10 @@
 //! Refuses an upgrade with `--rollback-on-failure` that Helm could not undo.
 
 use crate::{
-    Settings,
+    helm::record::Record,
     problem::{Problem, Way, merge_with_way},
-    record::Record,
     rollback::{Danger, Removal},
+    settings::Settings,
 };
 
 /// Returns the problems of the `dangers` to a rollback to `record`. One way out ends them all, so

@@ -14,11 +14,14 @@ use belay_workload::{
 
 use super::name_running_version;
 use crate::{
-    ObjectName, Settings,
     chart::{Chart, ChartWorkload},
-    kept::KeptImage,
+    image::kept::KeptImage,
+    object::{
+        ObjectName,
+        versions::{compare, is_higher, rank},
+    },
     problem::{Difference, Harm, Problem, Purpose, Way},
-    versions::{compare, is_higher, rank},
+    settings::Settings,
 };
 
 /// A container that gets the chart's image although its application runs a later one.

@@ -7,14 +7,12 @@
 use belay_workload::image::{ImageRef, has_same_repository, is_satisfied_by, is_tag_pinned_as};
 
 use crate::{
-    Settings,
     chart::Chart,
-    chart_tag::ChartTag,
-    history::ChartChange,
-    kept::KeptImage,
-    parse_image,
-    problem::{self, AcceptReason, Harm, Past, Problem, Way, harm::version_of},
-    versions::compare,
+    helm::history::ChartChange,
+    image::{chart_tag::ChartTag, kept::KeptImage},
+    object::versions::{compare, parse_image},
+    problem::{self, AcceptReason, Harm, Past, Problem, Way, version_of},
+    settings::Settings,
 };
 
 /// What the chart asks for in vain.

@@ -9,7 +9,7 @@ use belay_workload::WorkloadKind;
 use crate::{
     chart::{ChartWorkload, Runs},
     problem::{Harm, Problem, Way},
-    review::application::{Application, ApplicationPart},
+    review::{ApplicationPart, application::Application},
 };
 
 impl Application<'_> {

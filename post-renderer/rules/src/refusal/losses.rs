@@ -5,8 +5,9 @@ use belay_api::annotations::AnnotationKey;
 use belay_ownership::FieldPath;
 
 use crate::{
-    ApplyMode, ObjectName, Settings,
+    object::ObjectName,
     problem::{Annotation, Harm, Problem, Way},
+    settings::{ApplyMode, Settings},
 };
 
 /// Losing these is harmless: the operator restores a hold, and the other two count only once.

@@ -13,13 +13,12 @@ use belay_workload::{
 
 use super::name_running_version;
 use crate::{
-    Settings,
     chart::{Chart, ChartWorkload},
-    chart_tag::ChartTag,
-    kept::KeptImage,
-    migration::needs_migration,
+    image::{chart_tag::ChartTag, kept::KeptImage},
+    object::versions::tag_of,
     problem::{Difference, Harm, Problem, Purpose, Request, Way},
-    tag_of,
+    review::migration::needs_migration,
+    settings::Settings,
 };
 
 /// A followed container's image in the chart, which would replace the running one.

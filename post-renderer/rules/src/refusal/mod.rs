@@ -10,10 +10,12 @@ mod automatic_rollback;
 mod downgrade;
 mod ignored_image;
 mod left_behind;
+mod live_image;
 mod losses;
 mod migration;
 mod older_image;
-pub(crate) mod repository;
+mod other_release;
+mod repository;
 mod running_version;
 mod settings;
 #[cfg(test)]
@@ -26,4 +28,10 @@ pub use self::{
     migration::NewVersion,
     older_image::{PassedImage, Standing},
 };
-pub(crate) use self::{losses::refuse_strip, running_version::name_running_version};
+pub(crate) use self::{
+    live_image::{refuse_unreadable_workload, refuse_unwritable_image},
+    losses::refuse_strip,
+    other_release::OtherRelease,
+    repository::RepositoryChange,
+    running_version::name_running_version,
+};

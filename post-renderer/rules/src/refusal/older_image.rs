@@ -7,9 +7,10 @@ use belay_workload::{ContainerName, image::has_same_repository, order::Order};
 
 use super::Downgrade;
 use crate::{
-    ObjectName, Settings,
-    history::ChartChange,
+    helm::history::ChartChange,
+    object::ObjectName,
     problem::{AcceptReason, Harm, Problem, Purpose, Request, Way, WhyOlder},
+    settings::Settings,
 };
 
 /// A container that exists, and that gets the chart's image.

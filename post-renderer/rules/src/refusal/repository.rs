@@ -3,7 +3,8 @@
 //! The new image may be another product, so neither the running image nor the chart's is safe.
 
 use crate::{
-    ImageQuestion, LiveObject, parse_image,
+    image::{ImageQuestion, LiveObject},
+    object::versions::parse_image,
     problem::{Difference, Harm, Problem, Way},
 };
 

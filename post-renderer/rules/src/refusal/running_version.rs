@@ -7,11 +7,11 @@
 use belay_api::Release;
 
 use crate::{
-    Applier, Settings,
-    chart_tag::has_been_healthy,
+    helm::record::Record,
+    image::chart_tag::has_been_healthy,
+    object::versions::without_needless_digest,
     problem::{HelmRelease, Problem, Purpose, Way},
-    record::Record,
-    versions::without_needless_digest,
+    settings::{Applier, Settings},
 };
 
 /// The way to make the chart name `running` in place of `chart`, for a workload in `namespace`.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Settings,
     chart::{Chart, ChartWorkload, Runs},
     problem::{Problem, Subject, Way},
+    settings::Settings,
 };
 
 impl<'a> Chart<'a> {

@@ -4,14 +4,16 @@ use rstest::rstest;
 
 use super::*;
 use crate::{
-    Applier, ObjectName, Settings,
-    accept::AcceptImage,
     chart::{Chart, ChartWorkload, tests::workloads},
-    chart_tag::ChartTag::{self, CatchingUp, Healthy, Untried},
-    history::ChartChange,
-    kept::KeptImage,
+    helm::history::ChartChange,
+    image::{
+        chart_tag::ChartTag::{self, CatchingUp, Healthy, Untried},
+        kept::KeptImage,
+    },
     message::tests::{to_line, to_message},
+    object::ObjectName,
     problem::{Problem, merge},
+    settings::{Applier, Settings, accept_image::AcceptImage},
 };
 
 const KEEP: &str = "kubectl release values till -n shop > versions.yaml";

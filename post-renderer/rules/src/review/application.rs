@@ -9,31 +9,20 @@ use std::collections::BTreeSet;
 
 use belay_api::annotations::AnnotationKey;
 use belay_workload::{
-    LiveContainer, WorkloadKind,
+    WorkloadKind,
     annotations::{AGREED_SETTINGS, MayDiffer},
 };
 
-use super::{Hint, Topic, product::Unassigned};
+use super::{ApplicationPart, Hint, Topic, product::Unassigned};
 use crate::{
     chart::{Chart, ChartWorkload, Runs},
-    parse_image,
+    object::versions::parse_image,
     problem::{Addition, Annotation, Condition, Harm, Place, Problem, Way},
 };
 
 /// The further settings that a workload takes from the one that is already followed.
 const INHERITED_SETTINGS: [AnnotationKey; 3] =
     [AnnotationKey::Image, AnnotationKey::TagTemplate, AnnotationKey::Bake];
-
-/// A workload, and those of its images that belong to an application.
-#[derive(Debug)]
-pub(crate) struct ApplicationPart<'a> {
-    pub(crate) workload: &'a ChartWorkload,
-    pub(crate) containers: Vec<&'a LiveContainer>,
-    /// Images in arguments or variables, which Belay never changes.
-    pub(crate) arguments: Vec<&'a str>,
-    /// Whether one of the containers has the very image that a workload of the chart follows.
-    pub(crate) has_followed_image: bool,
-}
 
 /// The workloads of a chart that must run one version.
 #[derive(Debug)]

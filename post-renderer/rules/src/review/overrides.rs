@@ -3,14 +3,12 @@
 use belay_workload::image::{has_same_repository, is_pinned_as};
 
 use crate::{
-    Settings,
     chart::Chart,
-    chart_tag::ChartTag,
-    history::ChartChange,
-    kept::KeptImage,
-    parse_image,
+    helm::history::ChartChange,
+    image::{chart_tag::ChartTag, kept::KeptImage},
+    object::versions::{has_version, parse_image},
     problem::{Harm, Past, Problem},
-    versions::has_version,
+    settings::Settings,
 };
 
 impl Chart<'_> {

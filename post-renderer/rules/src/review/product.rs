@@ -8,11 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use belay_api::annotations::AnnotationKey;
 use belay_workload::{LiveContainer, annotations::Source, image::ImageRef, version::Version};
 
-use super::{application::ApplicationPart, followed_image};
 use crate::{
     chart::{ChartWorkload, Runs},
-    parse_image, tag_of,
+    object::versions::{parse_image, tag_of},
 };
+
+/// A workload, and those of its images that belong to an application.
+#[derive(Debug)]
+pub(crate) struct ApplicationPart<'a> {
+    pub(crate) workload: &'a ChartWorkload,
+    pub(crate) containers: Vec<&'a LiveContainer>,
+    /// Images in arguments or variables, which Belay never changes.
+    pub(crate) arguments: Vec<&'a str>,
+    /// Whether one of the containers has the very image that a workload of the chart follows.
+    pub(crate) has_followed_image: bool,
+}
 
 /// What a workload must share with a product to have a part in it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -273,4 +283,9 @@ pub(crate) fn are_siblings(left: &ImageRef, right: &str) -> bool {
 /// The path of an image's repository, without its last name.
 fn folder(image: &ImageRef) -> &str {
     image.repository().path().rsplit_once('/').map_or("", |(folder, _)| folder)
+}
+
+pub(super) fn followed_image(workload: &ChartWorkload) -> Option<ImageRef> {
+    let followed = workload.followed();
+    parse_image(&followed.first()?.image)
 }

@@ -9,14 +9,12 @@ use belay_workload::{WorkloadKind, image::is_same_version};
 
 use super::application::Application;
 use crate::{
-    Settings,
     chart::ChartWorkload,
-    chart_tag::ChartTag,
-    history::ChartChange,
-    kept::KeptImage,
-    kept_index::KeptIndex,
-    parse_image,
-    problem::{AcceptReason, Harm, Place, Problem, Way, harm::version_of},
+    helm::history::ChartChange,
+    image::{chart_tag::ChartTag, kept::KeptImage, kept_index::KeptIndex},
+    object::versions::parse_image,
+    problem::{AcceptReason, Harm, Place, Problem, Way, version_of},
+    settings::Settings,
 };
 
 /// A container or an argument that has an image of the application.

@@ -10,11 +10,10 @@ use belay_ownership::FieldPath;
 
 use super::way_back::way_back;
 use crate::{
-    Comparison, Settings,
-    comparison::leaves,
-    history::PreviousObject,
+    field::{Comparison, leaves},
+    helm::{history::PreviousObject, record::Record},
     problem::{Harm, Problem, RollbackHarm, RollbackWay, Way, merge_with_way},
-    record::Record,
+    settings::Settings,
 };
 
 impl Comparison {

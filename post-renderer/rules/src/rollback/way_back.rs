@@ -16,11 +16,10 @@ use belay_workload::{
 use serde_json::Value;
 
 use crate::{
-    ImageQuestion,
+    helm::record::Record,
+    image::ImageQuestion,
+    object::versions::{is_higher, tag_of},
     problem::{Harm, ImageReturn, Problem, RollbackHarm, RollbackWay, SetImage, Way},
-    record::Record,
-    tag_of,
-    versions::is_higher,
 };
 
 /// A running image that an accepted one replaces, or has replaced in a failed upgrade.

@@ -8,8 +8,8 @@ use belay_ownership::Ownership;
 use belay_render_rules::{
     FetchError, ImageDecision, ObjectName,
     history::PreviousObject,
-    jobs,
     kept::Following,
+    pod,
     problem::{Harm, Problem, RunHarm, Way},
     refusal::{Downgrade, PassedImage, Standing},
     replicas::ApiKind,
@@ -223,7 +223,7 @@ fn compare(
     let downgrade = created.containers().find_map(|(container, verdict)| {
         let chart = verdict.decision.image().or(container.image.as_deref())?;
         // The chart may do what it likes with a sidecar.
-        let mut belays = jobs::images(live).into_iter().filter(|running| {
+        let mut belays = pod::images(live).into_iter().filter(|running| {
             workload.following(container) != Following::No
                 || !stored.has_rendered(&running.path, &running.image.into())
         });

@@ -22,7 +22,7 @@ pub(super) fn find_problems(run: &Run<'_>, decisions: &Decisions<'_>) -> Vec<Pro
 
         // The rollout of the previous upgrade is worth a line only if Helm is going to wait for it.
         if (waits || !live.is_last_changed_by_helm()) && described.insert(name) {
-            problems.extend(live.rollout.to_problem(kept));
+            problems.extend(kept.report_rollout(live.rollout));
         }
     }
     problems

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use belay_render_rules::{
-    accept::{self, AcceptImage, Candidate},
+    accept::{self, Candidate},
+    accept_image::{AcceptImage, names_workload},
     chart_tag::TagFacts,
     history::ChartChange,
     versions::is_higher,
@@ -90,9 +91,9 @@ fn candidate<'a>(
 fn check_accepted_names(run: &Run<'_>) -> Result<(), RunError> {
     let AcceptImage::Named(values) = &run.settings.accept_image else { return Ok(()) };
     for value in values {
-        let is_in_chart = run.non_hook_workloads().any(|workload| {
-            accept::names_workload(value, workload.scanned.kind.as_str(), workload.name())
-        });
+        let is_in_chart = run
+            .non_hook_workloads()
+            .any(|workload| names_workload(value, workload.scanned.kind.as_str(), workload.name()));
         if !is_in_chart {
             let workloads =
                 run.non_hook_workloads().map(|workload| workload.name().to_owned()).collect();

@@ -15,10 +15,9 @@ use belay_render_rules::{
     problem::{Harm, Problem, RollbackHarm, RollbackWay, Way},
     recreated,
 };
-use belay_workload::order::Order;
 
 use super::{
-    ChartValueComment, FieldLocation, accept,
+    PodVerdicts, accept,
     change::{change_in_chart, earlier_image, is_from_failed_upgrade, tag_facts},
     preview,
 };
@@ -34,58 +33,11 @@ use crate::{
 /// A value for each group, by its namespace and name.
 type ByGroup<'a, T> = BTreeMap<(&'a str, &'a str), T>;
 
-/// A workload, with one verdict for each of its rendered containers.
-pub(crate) struct PodVerdicts<'a> {
-    pub(crate) workload: &'a Workload<'a>,
-    pub(crate) verdicts: Vec<ImageVerdict>,
-    /// The order of its target's versions.
-    pub(crate) order: Order,
-    /// Whether the workload was deleted, and is created with the version that it ran.
-    is_recreated: bool,
-    /// Whether it gets the chart's image because its group runs that.
-    pub(crate) catches_up: bool,
-}
-
-impl<'a> PodVerdicts<'a> {
-    pub(crate) fn containers(&self) -> impl Iterator<Item = (&'a Container, &ImageVerdict)> {
-        self.workload.scanned.containers.iter().zip(&self.verdicts)
-    }
-
-    pub(super) fn containers_mut(
-        &mut self,
-    ) -> impl Iterator<Item = (&'a Container, &mut ImageVerdict)> {
-        self.workload.scanned.containers.iter().zip(&mut self.verdicts)
-    }
-
-    pub(super) fn failures(&self) -> impl Iterator<Item = Problem> {
-        let failures = self.verdicts.iter().filter_map(|verdict| verdict.failure.clone());
-        failures.map(|failure| failure.in_group(self.workload.group()))
-    }
-
-    pub(super) fn warnings(&self) -> impl Iterator<Item = Problem> {
-        let warnings = self.verdicts.iter().flat_map(|verdict| verdict.warnings.clone());
-        warnings.map(|warning| warning.in_group(self.workload.group()))
-    }
-
-    /// If the workload is recreated, returns the image that it ran before.
-    pub(super) fn ran_before(&self) -> Option<&str> {
-        if !self.is_recreated {
-            return None;
-        }
-        self.verdicts.iter().find_map(|verdict| verdict.decision.image())
-    }
-
-    /// The verdict about the image at this location, if that is in this pod.
-    pub(super) fn verdict_at(&mut self, location: &FieldLocation) -> Option<&mut ImageVerdict> {
-        let scanned = self.workload.scanned;
-        if scanned.document != location.document {
-            return None;
-        }
-        let mut containers = scanned.containers.iter();
-        let index =
-            containers.position(|container| scanned.image_path(container) == location.path)?;
-        self.verdicts.get_mut(index)
-    }
+/// A comment to add to a document, which records the chart's value of a kept field.
+pub(crate) struct ChartValueComment {
+    /// The document's index.
+    pub(crate) document: usize,
+    pub(crate) chart_value: ChartValue,
 }
 
 pub(super) fn decide<'a>(

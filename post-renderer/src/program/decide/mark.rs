@@ -6,9 +6,9 @@ use belay_ownership::FieldPath;
 use belay_render_rules::{
     ImageDecision,
     history::PreviousObject,
-    jobs,
     kept::Following,
     mark::{FollowedImage, WorkloadUpgrade},
+    pod,
 };
 use belay_workload::{
     ContainerName,
@@ -158,7 +158,7 @@ fn restorable_images<'a>(workload: &Workload<'a>) -> Vec<&'a str> {
         .revisions
         .iter()
         .chain(&workload.restored_on_failure)
-        .flat_map(|revision| jobs::images(revision.object()))
+        .flat_map(|revision| pod::images(revision.object()))
         .filter(|image| {
             followed
                 .iter()

@@ -8,32 +8,29 @@ mod accept;
 mod annotations;
 mod change;
 mod checked;
+mod decisions;
 mod fields;
 mod images;
 mod loans;
 mod mark;
 mod piped;
+mod pod;
 mod preview;
 mod reporting;
 mod writes;
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use belay_api::annotations::Checked;
 use belay_render_rules::{
-    FieldDecision, FieldVerdict, ImageDecision, ObjectName,
-    chart::Workloads,
-    chart_value::ChartValue,
-    kept::KeptImage,
+    FieldDecision, FieldVerdict, ImageDecision,
     problem::{Harm, Problem, merge},
 };
-use serde_json::{Map, Value};
 
 pub(super) use self::{
     change::{change_in_chart, classify_tag, is_from_failed_upgrade},
+    decisions::{Decisions, WorkloadAnnotations},
     fields::{DecidedField, FieldLocation},
-    images::PodVerdicts,
+    images::ChartValueComment,
     loans::rolls_back_server_side,
+    pod::PodVerdicts,
     writes::WorkloadPatches,
 };
 use crate::{
@@ -41,48 +38,10 @@ use crate::{
     program::{
         cli::Fields,
         process::error::RunError,
-        read::{RelatedObjects, Run, Workload, chart},
+        read::{RelatedObjects, Run, chart},
     },
     report::Report,
 };
-
-/// The annotations to set in the manifest of one workload.
-pub(crate) struct WorkloadAnnotations<'a> {
-    pub(crate) workload: &'a Workload<'a>,
-    /// The run fails if these cannot be set.
-    pub(crate) required: Map<String, Value>,
-    /// These only record what this run has seen. `belay` keeps the running image without them, so
-    /// YAML that cannot take them fails no run.
-    pub(crate) optional: Map<String, Value>,
-}
-
-/// A comment to add to a document, which records the chart's value of a kept field.
-pub(crate) struct ChartValueComment {
-    /// The document's index.
-    pub(crate) document: usize,
-    pub(crate) chart_value: ChartValue,
-}
-
-/// Everything that `belay` has decided about a run.
-#[derive(Default)]
-pub(crate) struct Decisions<'a> {
-    /// The verdicts about the images of workloads.
-    pub(crate) pods: Vec<PodVerdicts<'a>>,
-    /// The position in `pods` of each workload that is no hook.
-    positions: BTreeMap<ObjectName<'a>, usize>,
-    /// The verdicts about all other fields.
-    pub(crate) fields: Vec<DecidedField>,
-    /// The live images that `pods` keep in place of the chart's.
-    pub(crate) kept: Vec<KeptImage>,
-    /// The chart's workloads, hooks and Jobs, unless it has nothing to do with Belay.
-    pub(crate) chart: Option<Workloads>,
-    /// The value of the annotation `checked` for each workload that gets it.
-    checked: BTreeMap<ObjectName<'a>, Checked>,
-    pub(crate) annotations: Vec<WorkloadAnnotations<'a>>,
-    pub(crate) comments: Vec<ChartValueComment>,
-    /// What `belay` itself writes to the cluster.
-    pub(crate) writes: Vec<WorkloadPatches<'a>>,
-}
 
 impl<'a> Decisions<'a> {
     /// Decides each image and field. The API server may still refuse a kept value.
@@ -159,24 +118,6 @@ impl<'a> Decisions<'a> {
         Ok(())
     }
 
-    /// The verdicts about a workload that is no hook.
-    pub(crate) fn pod_of(&self, workload: ObjectName<'_>) -> Option<&PodVerdicts<'a>> {
-        self.pods.get(*self.positions.get(&workload)?)
-    }
-
-    /// The workloads whose live number of replicas replaces the chart's.
-    fn with_kept_replicas(&self) -> BTreeSet<ObjectName<'_>> {
-        let replicas = self.fields.iter().filter(|field| field.keeps_replicas());
-        replicas.map(DecidedField::object_name).collect()
-    }
-
-    /// Whether any image or field is stripped.
-    pub(crate) fn strips(&self) -> bool {
-        let mut images = self.pods.iter().flat_map(|pod| &pod.verdicts);
-        images.any(|verdict| matches!(verdict.decision, ImageDecision::Strip { .. }))
-            || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Strip)
-    }
-
     /// Merges each selected field verdict that is about a container's image, such as a hook's, into
     /// that container's verdict, where it replaces a pass.
     fn merge_image_verdicts(&mut self, is_selected: fn(&FieldVerdict) -> bool) {
@@ -184,12 +125,6 @@ impl<'a> Decisions<'a> {
             let is_merged = is_selected(&field.verdict) && merge_into_pods(field, &mut self.pods);
             !is_merged
         });
-    }
-
-    fn has_failed(&self) -> bool {
-        let mut images = self.pods.iter().flat_map(|pod| &pod.verdicts);
-        images.any(|verdict| matches!(verdict.decision, ImageDecision::Fail { .. }))
-            || self.fields.iter().any(|field| field.verdict.decision == FieldDecision::Fail)
     }
 
     /// The problems of the fields with a selected decision.

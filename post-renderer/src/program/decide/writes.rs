@@ -7,10 +7,9 @@
 use belay_api::{NamedValue as _, annotations::AnnotationKey};
 use belay_render_rules::{
     ApplyMode, Owner,
-    by_hand::Effect,
     handover::HandedPart,
     loan::LentImage,
-    problem::{Harm, ImageHarm, ImageWay, Problem, Way},
+    problem::{Effect, Harm, ImageHarm, ImageWay, Problem, Way},
     replicas,
 };
 use belay_workload::{ContainerName, stored::helm_upgrade::UpgradeMark};

@@ -10,18 +10,9 @@ use crate::{
     cluster::NamedRecord,
     helm::ServerSide,
     locate::Source,
-    program::{Context, process::error::RunError},
-    scan::{FILENAME_ANNOTATION, Manifest},
+    program::{Context, context::is_from_helm_4, process::error::RunError},
+    scan::Manifest,
 };
-
-/// Whether the input comes from Helm 4, which annotates each document with its template's name.
-/// Other input is from Helm 3, which has no server-side apply.
-pub(crate) fn is_from_helm_4(manifest: &Manifest<'_>) -> bool {
-    match &manifest.workloads[..] {
-        [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
-        workloads => workloads.iter().any(|workload| workload.filename.is_some()),
-    }
-}
 
 /// Returns the apply method, if it is known without contacting the cluster.
 pub(super) fn known_method(

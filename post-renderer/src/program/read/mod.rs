@@ -10,23 +10,24 @@ mod hooks;
 mod observed;
 mod reader;
 mod related;
+mod revisions;
 mod run;
 mod workload;
 
 use self::observed::RecordsError;
 pub(super) use self::{
-    apply::is_from_helm_4,
     hidden_hooks::HookSource,
     hooks::NamedRisk,
     observed::{DetectedApply, Observed, is_always_read},
     reader::{Connection, Reader, observe},
-    related::{RelatedObjects, ScaledWorkload, SharedObject, TargetKey, may_be_a_job},
-    run::{Revisions, Run},
-    workload::Workload,
+    related::{RelatedObjects, ScaledWorkload, SharedObject, may_be_a_job},
+    revisions::Revisions,
+    run::Run,
+    workload::{TargetKey, Workload},
 };
 use crate::{
     helm::Command,
-    program::{Context, cli::Fields, process::error::RunError},
+    program::{Context, cli::Fields, context::is_from_helm_4, process::error::RunError},
     report::Report,
     scan::Manifest,
 };

@@ -21,7 +21,7 @@ use memchr::memmem::{self, Finder};
 use serde_json::Value;
 
 use super::{
-    Connection, Reader, Run, Workload,
+    Connection, Reader, Run, TargetKey, Workload,
     hidden_hooks::{self, DryRun},
     observed::ObjectPair,
     reader::ObjectRead,
@@ -58,13 +58,6 @@ impl SharedObject<'_> {
             ObjectRef::from_object(&self.comparison.live, "");
         ObjectName { kind, namespace, name }
     }
-}
-
-/// Identifies a target of the operator.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TargetKey {
-    pub(crate) namespace: String,
-    pub(crate) name: String,
 }
 
 /// A rendered Job that is not a hook.

@@ -10,9 +10,10 @@ use belay_api::{
 use belay_ownership::{FieldPath, Operation};
 use belay_render_rules::{
     ImageQuestion, LiveState, ObjectName, Owner, Role,
-    by_hand::{Effect, Setting},
+    by_hand::Setting,
     history::{ChartChange, PreviousObject, UnknownPrevious},
     kept::Following,
+    problem::Effect,
 };
 use belay_workload::{
     AppliedContainers, ContainerChoice, ContainerName, LiveContainer,
@@ -24,12 +25,19 @@ use belay_workload::{
 };
 use serde_json::json;
 
-use super::{Observed, Revisions, TargetKey};
+use super::{Observed, Revisions};
 use crate::{
     cluster::{AfterUpgrade, LiveWorkload, WorkloadKey, WorkloadRead},
     program::Context,
     scan::{Container, ScannedWorkload},
 };
+
+/// Identifies a target of the operator.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TargetKey {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+}
 
 /// A workload in the manifest, together with its live and earlier states.
 pub(crate) struct Workload<'a> {

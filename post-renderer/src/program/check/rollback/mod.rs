@@ -13,12 +13,12 @@ use belay_render_rules::{
     ApplyMode, ObjectName,
     history::{History, PreviousObject},
     hooks::is_hook,
-    problem::{Harm, Problem, RollbackHarm, RollbackWay, Way, merge_with_way},
+    problem::{
+        Harm, LossCause, Problem, RemovedWorkload, RollbackHarm, RollbackWay, Way, merge_with_way,
+    },
     record::Record,
     refusal::refuse_automatic_rollback,
-    rollback::{
-        self, Danger, LeftBehind, LossCause, RemovedWorkload, ReplacedImage, StaleRevision, Upgrade,
-    },
+    rollback::{self, Danger, LeftBehind, ReplacedImage, StaleRevision, Upgrade},
 };
 use belay_workload::image::is_same_version;
 use memchr::memmem::Finder;

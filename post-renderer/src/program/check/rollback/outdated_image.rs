@@ -8,8 +8,8 @@ use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     FetchError,
     history::PreviousObject,
-    jobs,
     kept::KeptImage,
+    pod,
     problem::{Harm, Problem, RollbackHarm, RollbackWay, Way},
 };
 use belay_workload::WorkloadKind;
@@ -37,7 +37,7 @@ impl RollbackCheck<'_> {
         let Some(Ok(Some(FetchedObject { path: Some(path), .. }))) = live else { return None };
         let Connection { cluster, runtime } = self.reader.connection.as_ref()?;
         let kind: WorkloadKind = reference.kind.parse().ok()?;
-        let images = jobs::images(previous.object());
+        let images = pod::images(previous.object());
         let stored = images.iter().find(|image| image.container == kept.container)?;
 
         let pod = json!({ stored.list: [{ "name": stored.container, "image": stored.image }] });
@@ -53,7 +53,7 @@ impl RollbackCheck<'_> {
         let ObjectRef { kind, namespace, name, .. } =
             ObjectRef::from_object(previous.object(), &self.run.observed.namespace);
         let workload = format!("{kind} {namespace}/{name}");
-        let images = jobs::images(previous.object());
+        let images = pod::images(previous.object());
         self.decisions.kept.iter().find(|kept| {
             kept.workload_name() == workload
                 && images
