@@ -35,8 +35,8 @@ impl Context {
         self.is_deploying() && !is_dry_run && !self.is_planning
     }
 
-    /// Whether this is `helm template --is-upgrade`, with which helm-diff previews an upgrade. A dry
-    /// run of `helm upgrade` is no preview, because it has the upgrade's own flags.
+    /// Whether this is `helm template --is-upgrade`, with which helm-diff previews an upgrade. A
+    /// dry run of `helm upgrade` is no preview, because it has the upgrade's own flags.
     pub(super) fn is_preview(&self) -> bool {
         let helm = self.parent.helm();
         !self.cli.explain

@@ -11,7 +11,8 @@ pub struct Load {
     pub light_executables: usize,
     /// Test executables that each start control planes.
     pub heavy_executables: usize,
-    /// The tests of one executable that need servers. They mostly wait, so they may outnumber the cores.
+    /// The tests of one executable that need servers. They mostly wait, so they may outnumber the
+    /// cores.
     pub tests: usize,
     /// Control planes that belong to a single test, in all executables together.
     pub private_clusters: usize,

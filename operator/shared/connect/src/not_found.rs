@@ -51,8 +51,11 @@ impl<'a> Requested<'a> {
         if is_unserved(status) {
             return Some(Missing::Kind);
         }
+        if status.reason != "NotFound" {
+            return None;
+        }
 
-        let details = status.details.as_ref().filter(|_| status.reason == "NotFound")?;
+        let details = status.details.as_ref()?;
         let name = Some(details.name.as_str());
         if name == self.name && names_resource(&details.kind, self.resource) {
             Some(Missing::Object)

@@ -32,7 +32,8 @@ impl Chart<'_> {
 
         let has_hooks = workload.is_some_and(|workload| !self.find_skipped(workload).is_empty());
         let waiting = unapproved.iter().find(|tag| image.is_charts_version(tag));
-        if let Some(tag) = waiting.filter(|_| !has_hooks)
+        if !has_hooks
+            && let Some(tag) = waiting
             && let Some(approve) = image.ask_operator(Request::Approve { tag: tag.clone() })
         {
             return vec![approve];
@@ -41,8 +42,10 @@ impl Chart<'_> {
         // `rollback --to` knows only the versions that have run under Belay.
         let request = if image.goes_back() {
             Some(Request::Rollback)
+        } else if has_hooks {
+            None
         } else {
-            image.request_to_deploy().filter(|_| !has_hooks)
+            image.request_to_deploy()
         };
         let by_operator = request.and_then(|request| image.ask_operator(request));
 

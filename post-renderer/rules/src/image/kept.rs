@@ -221,7 +221,7 @@ pub fn report_acceptance(
     let is_move = repository(chart) != repository(running);
     let is_lower = compare(order, chart, running) == Some(Ordering::Less);
 
-    let migration = migration.filter(|_| !is_lower);
+    let migration = if is_lower { None } else { migration };
     let by_hand = migration.map(|cron_job| Way::MigrateByHand {
         job: job_name(cron_job, chart),
         cron_job: cron_job.to_owned(),

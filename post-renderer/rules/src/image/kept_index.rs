@@ -34,7 +34,7 @@ impl<'k> KeptIndex<'k> {
             index.by_workload.entry(image.object_name()).or_default().push(image);
 
             let namespace = image.namespace.as_str();
-            let group = image.group.as_deref().filter(|_| image.target.is_some());
+            let group = if image.target.is_some() { image.group.as_deref() } else { None };
             let group = group.map(|name| Scope::Group { namespace, name });
             for scope in [Scope::Chart, Scope::Namespace(namespace)].into_iter().chain(group) {
                 let lowest = index.lowest.entry((&image.chart, scope)).or_insert(image);

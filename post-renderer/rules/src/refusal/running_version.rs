@@ -25,7 +25,7 @@ pub(crate) fn name_running_version(
 ) -> Way {
     // A program that embeds Helm takes no values file from its command line.
     let takes_file = settings.applier == Applier::Helm && !settings.is_helm_embedded;
-    let release = settings.release.as_ref().filter(|_| has_target && takes_file);
+    let release = if has_target && takes_file { settings.release.as_ref() } else { None };
     let saved_from = release.map(|name| HelmRelease {
         name: name.clone(),
         namespace: settings.release_namespace.as_deref().unwrap_or(namespace).to_owned(),

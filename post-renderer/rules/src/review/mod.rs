@@ -191,7 +191,8 @@ impl<'a> Chart<'a> {
                 continue;
             }
 
-            let likely = likely_containers(workload).filter(|_| problem.key == container_key);
+            let likely =
+                if problem.key == container_key { likely_containers(workload) } else { None };
             let example = likely.map(|value| Annotation { key: AnnotationKey::Container, value });
             hints.push(hint(problem.to_string(), Way::CorrectSetting { example }));
         }

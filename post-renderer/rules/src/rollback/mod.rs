@@ -168,7 +168,7 @@ impl Upgrade<'_> {
             let is_certain = cause.is_certain();
             Harm::Rollback(RollbackHarm::LosesCount { revision, live, is_certain })
         } else {
-            let field = lost.first().filter(|_| !lost.iter().any(is_image_field)).cloned();
+            let field = if lost.iter().any(is_image_field) { None } else { lost.first().cloned() };
             Harm::RollbackFails { revision, field, cause }
         };
 

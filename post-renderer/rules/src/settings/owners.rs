@@ -66,7 +66,8 @@ impl Settings {
     }
 
     /// Whether this owner's fields are kept even if the chart's earlier value is unknown. A doubt
-    /// must never reset an autoscaler, an injected certificate, or an owner that the user has named.
+    /// must never reset an autoscaler, an injected certificate, or an owner that the user has
+    /// named.
     pub fn is_kept_in_doubt(&self, owner: &Identity) -> bool {
         self.keeps_fields_of(owner)
             && (self.is_named_by_keep_owner(owner)

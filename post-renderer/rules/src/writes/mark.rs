@@ -42,7 +42,7 @@ impl<'a> FollowedImage<'a> {
     pub fn needs_exception(&self) -> Option<&'a str> {
         // The operator may be about to claim an image that came with a new workload.
         let is_guarded = self.is_guarded || (self.is_accepted && !self.is_owned_by_helm);
-        self.output.filter(|_| is_guarded && self.output != self.live)
+        if is_guarded && self.output != self.live { self.output } else { None }
     }
 }
 

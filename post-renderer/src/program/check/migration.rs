@@ -72,11 +72,13 @@ fn check_new_versions(
     for (pod, target) in decisions.pods.iter().zip(&targets) {
         let workload = pod.workload;
         for (container, verdict) in pod.containers() {
-            let is_passed = verdict.decision == ImageDecision::Pass;
+            if verdict.decision != ImageDecision::Pass {
+                continue;
+            }
             let running = workload
                 .live_image(container)
                 .or_else(|| workload.image_before_rename(container, &pod.order));
-            let Some(running) = running.filter(|_| is_passed) else { continue };
+            let Some(running) = running else { continue };
 
             let mut waived = None;
             if workload.following(container) != Following::No
@@ -98,7 +100,9 @@ fn check_new_versions(
                         .is_some_and(|live| live.annotation(AnnotationKey::Repo).is_some()),
                 };
                 report.skipped_migrations.extend(describe_pending(chart, &version));
-                waived = chart.skipped_migration(&version, &run.settings).filter(|_| may_skip);
+                if may_skip {
+                    waived = chart.skipped_migration(&version, &run.settings);
+                }
                 versions.push(version);
             }
 

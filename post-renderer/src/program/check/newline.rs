@@ -21,8 +21,8 @@ use crate::{
 /// only a file that does not end with a newline.
 const CUTTING_VERSIONS: [&str; 4] = ["v4.2.0", "v4.2.1", "v4.2.2", "v4.2.3"];
 
-/// Refuses a loss that a newer Helm avoids, and warns of the others. For those, the user of a public
-/// chart would have no way through.
+/// Refuses a loss that a newer Helm avoids, and warns of the others. For those, the user of a
+/// public chart would have no way through.
 pub(super) fn check(run: &Run<'_>, report: &mut Report) -> Vec<Problem> {
     let Run { context, manifest, observed, .. } = run;
     if !run.is_helm_4 {

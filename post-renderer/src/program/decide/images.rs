@@ -86,9 +86,9 @@ pub(super) fn decide<'a>(
     Ok(pods)
 }
 
-/// Goes on preserving the images of a chart with a hook, if the deployed revision has them, as after
-/// `--mode=preserve`. An automatic rollback can then undo any upgrade. After a stripped revision,
-/// `belay` would begin to refuse some upgrades that the pipeline has always made.
+/// Goes on preserving the images of a chart with a hook, if the deployed revision has them, as
+/// after `--mode=preserve`. An automatic rollback can then undo any upgrade. After a stripped
+/// revision, `belay` would begin to refuse some upgrades that the pipeline has always made.
 fn go_on_preserving(run: &Run<'_>, pods: &mut [PodVerdicts<'_>], report: &mut Report) {
     // A preview such as helm-diff's does not show the flags of its upgrade. If it stripped what
     // that upgrade preserves, it would show a difference for ever.

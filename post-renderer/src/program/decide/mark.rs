@@ -67,7 +67,8 @@ fn guarded_containers(
         return Vec::new();
     }
 
-    let named = live.annotation(AnnotationKey::Container).filter(|_| workload.is_updated());
+    let named =
+        if workload.is_updated() { live.annotation(AnnotationKey::Container) } else { None };
     let list = named.or(live.annotation(AnnotationKey::Followed));
     let applied = live.applied().owned;
     let is_known = |name: &ContainerName| {

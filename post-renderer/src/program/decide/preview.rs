@@ -1,8 +1,8 @@
 //! Keeps a preview close to the revision with which helm-diff compares it.
 //!
 //! A preview does not show all flags of its upgrade, so it may strip what the newest revision has.
-//! helm-diff would show that field as removed, and its three-way patch would delete it. So a preview
-//! strips only what that revision lacks, and otherwise writes the live value.
+//! helm-diff would show that field as removed, and its three-way patch would delete it. So a
+//! preview strips only what that revision lacks, and otherwise writes the live value.
 
 use std::mem;
 

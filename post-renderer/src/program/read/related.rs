@@ -355,7 +355,8 @@ fn replicas_to_decide(
     count.in_last_file = last_apply.and_then(|apply| apply.replicas_in_file(count.live));
 
     // If neither the chart nor the deployed revision sets a number, and Helm does not own it, Helm
-    // leaves the live one alone although the two differ. So does kubectl, if its last apply had none.
+    // leaves the live one alone although the two differ. So does kubectl, if its last apply had
+    // none.
     let had_none = || match (last_apply, &workload.previous) {
         (Some(apply), _) => !apply.has(&replicas::path()),
         (None, Ok(deployed)) => deployed.stored(&replicas::path()).is_null(),

@@ -194,8 +194,8 @@ impl<'a> Workload<'a> {
         self.piped.as_ref().filter(|piped| !piped.images.is_empty())
     }
 
-    /// The image that the file had in the last pipe, or that the chart rendered in the revision that
-    /// Helm diffs against.
+    /// The image that the file had in the last pipe, or that the chart rendered in the revision
+    /// that Helm diffs against.
     pub(crate) fn earlier_chart_image(&self, container: &Container) -> Option<&str> {
         let name = container.full_name();
         match self.earlier_file() {
@@ -231,7 +231,8 @@ impl<'a> Workload<'a> {
         }
     }
 
-    /// Whether `belay` has written a container's `live` image in place of the file's or the chart's.
+    /// Whether `belay` has written a container's `live` image in place of the file's or the
+    /// chart's.
     fn was_kept(&self, name: &ContainerName, live: &str) -> bool {
         let path = self.scanned.kind.image_path(name);
         if let Some(file) = self.earlier_file() {

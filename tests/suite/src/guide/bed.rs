@@ -46,7 +46,8 @@ const LOGIN: (&str, &str) = ("deploy-bot", "a token that may pull");
 /// The chat service that pages name.
 const CHAT: &str = "https://hooks.slack.com";
 
-/// What the installation and the guide's index have left a reader with, in the page's own namespace.
+/// What the installation and the guide's index have left a reader with, in the page's own
+/// namespace.
 const AFTER_INSTALLATION: &str = r#"```console
 $ kubectl create namespace shop
 $ kubectl config set-context --current --namespace shop
@@ -140,8 +141,8 @@ impl Bed {
         Ok(bed)
     }
 
-    /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version. The file of
-    /// the same name in the tests' folder `after` goes on where the page ends.
+    /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version. The file
+    /// of the same name in the tests' folder `after` goes on where the page ends.
     pub async fn play(&self, name: &str) -> Result<()> {
         let Section { path, text } = read_section(name)?;
         let file = top(&format!("tests/suite/tests/guide/after/{name}.md"));

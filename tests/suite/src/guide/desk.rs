@@ -4,7 +4,8 @@
 //! pushes to the registry: `gh release create v1.1.0 --repo acme/web`, `gh repo create acme/web
 //! --private`. `gh workflow run build --repo acme/web --ref COMMIT` pushes a new image as `latest`,
 //! or as the tag of `--field tag=TAG`, and prints its digest. `gh release edit` sets a release's
-//! flags. `gh release view` prints the tag of the latest release, or whether a given one is a draft.
+//! flags. `gh release view` prints the tag of the latest release, or whether a given one is a
+//! draft.
 
 use std::{
     fs,

@@ -143,8 +143,8 @@ impl Story {
             Way::ServerSide => (Major::Four, Some("--force-conflicts")),
             Way::Unforced => (Major::Four, None),
         };
-        let method =
-            method.filter(|_| !words.starts_with("uninstall") && !words.starts_with("get"));
+        let applies = !words.starts_with("uninstall") && !words.starts_with("get");
+        let method = if applies { method } else { None };
         let words = words.replace("BELAY", "--post-renderer belay").replace("CHART", &chart);
         let spelled = |word| match (major, word) {
             (Major::Four, "--atomic") => "--rollback-on-failure",

@@ -17,7 +17,8 @@ use super::{
     session::top,
 };
 
-/// What `cargo xtask dist --install` leaves on the reader's machine, with a shorter wait for a crash.
+/// What `cargo xtask dist --install` leaves on the reader's machine, with a shorter wait for a
+/// crash.
 const BUILD: &str = r#"```console
 $ belay install-plugin --helm helm || true
 $ sed -i 's/^env: {}/env: {BELAY_DEMO_FAIL_AFTER: 2s}/' "$CHART/values.yaml"

@@ -100,7 +100,7 @@ async fn github_deploys_once_although_its_answer_is_lost_and_the_operator_dies()
     let second = Running::start(&bed, drivers(&bed, bed.github.base_url())?)?;
     for (attempt, state) in [(1, DeploymentState::Failure), (2, DeploymentState::Success)] {
         let id = wait_for_rollback(&bed, name, "a deployment", |status| {
-            status.deployment_id.clone().filter(|_| status.attempt_count == Some(attempt))
+            if status.attempt_count == Some(attempt) { status.deployment_id.clone() } else { None }
         })
         .await?;
         assert_eq!(

@@ -220,7 +220,9 @@ pub(crate) fn looks_with(rollout: &Rollout, terms: RolloutLimits, view: View) ->
         looker.look(&seen, seen.at, false);
         before = Some(seen);
     }
-    if let Some(last) = before.filter(|_| !rollout.is_superseded) {
+    if !rollout.is_superseded
+        && let Some(last) = before
+    {
         looker.wake_until(&last, None);
     }
     looker.looks
@@ -264,7 +266,10 @@ impl Looker {
     fn wake_until(&mut self, seen: &Seen, end: Option<Timestamp>) {
         for _ in 0..MOST_WAKES {
             let due = self.wake.filter(|wake| end.is_none_or(|end| *wake < end));
-            let Some(wake) = due.filter(|_| !self.is_done()) else { return };
+            let Some(wake) = due else { return };
+            if self.is_done() {
+                return;
+            }
             self.look(seen, wake, true);
         }
         panic!("{MOST_WAKES} wake-ups without an event");
@@ -285,15 +290,15 @@ pub(crate) fn moved(rollout: &Rollout, look: &Judged) -> Timestamp {
         has_succeeded |= now.has_succeeded();
         let stands = |truth: Truth| truth.is_paused || truth.wanted == 0;
         let begins = best.is_none_or(|best| stands(best) || stands(now));
-        let mark = match best.filter(|_| !begins) {
-            None => now,
-            Some(best) => Truth {
+        let mark = match best {
+            Some(best) if !begins => Truth {
                 wanted: now.wanted,
                 new: best.new.max(now.new),
                 available: best.available.max(now.available),
                 old: best.old.min(now.old),
                 ..best
             },
+            _ => now,
         };
         let marks = |truth: Truth| (truth.new, truth.available, truth.old);
         let is_mark = begins || best.is_some_and(|best| marks(best) != marks(mark));
@@ -319,5 +324,5 @@ pub(crate) fn lasting_success(rollout: &Rollout) -> Option<Timestamp> {
             return since;
         }
     }
-    since.filter(|_| !rollout.is_superseded)
+    if rollout.is_superseded { None } else { since }
 }

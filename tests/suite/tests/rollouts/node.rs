@@ -63,9 +63,10 @@ fn the_scripted_kubelet_goes_through_the_recorded_states_in_their_order() -> Res
         for moment in recording(scenario)?.moments {
             // Pods of the second ReplicaSet are those of the release.
             let What::Pod(pod) = moment.what else { continue };
-            let Some(status) = pod.sections.get("status").filter(|_| pod.name == "web-b-1") else {
+            if pod.name != "web-b-1" {
                 continue;
-            };
+            }
+            let Some(status) = pod.sections.get("status") else { continue };
             for shape in status["containerStatuses"].as_array().into_iter().flatten().map(shape) {
                 if !real.contains(&shape) {
                     real.push(shape);

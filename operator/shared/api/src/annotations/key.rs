@@ -250,9 +250,9 @@ table! {
         FailureLog = "failure-log", WrittenByBelay,
         /// On a Release: a hash of the pod template with which it was last healthy.
         HealthyTemplate = "healthy-template", WrittenByBelay,
-        /// On a workload: the images and replicas that its file had in the last pipe through `belay`,
-        /// and the images that this run accepted. An apply without `belay` removes it, so a Release
-        /// has a copy of the images.
+        /// On a workload: the images and replicas that its file had in the last pipe through
+        /// `belay`, and the images that this run accepted. An apply without `belay` removes it, so
+        /// a Release has a copy of the images.
         Piped = "piped", WrittenByBelay,
     }
 }

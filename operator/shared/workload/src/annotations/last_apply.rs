@@ -22,15 +22,16 @@ pub struct LastApply<'a> {
     annotations: &'a BTreeMap<String, String>,
     /// The prefix of Belay's annotations, without a slash.
     prefix: &'a str,
-    /// Its entry in `managedFields`. That of a server-side apply lists the manifest's fields, except
-    /// those that others have changed since.
+    /// Its entry in `managedFields`. That of a server-side apply lists the manifest's fields,
+    /// except those that others have changed since.
     entry: Option<Entry<'a>>,
     /// The manifest of a client-side apply, which owns only the fields that it has changed.
     copy: Option<Value>,
 }
 
 impl<'a> LastApply<'a> {
-    /// Returns `None` if nothing shows that kubectl has applied the workload. `prefix` has no slash.
+    /// Returns `None` if nothing shows that kubectl has applied the workload. `prefix` has no
+    /// slash.
     pub fn find(
         annotations: &'a BTreeMap<String, String>,
         ownership: &'a Ownership,

@@ -25,7 +25,7 @@ pub fn version_in_choice(chosen: &str, running: &str, pattern: &TagPattern) -> O
 
     let running_parts = version_parts(running, pattern);
     let Some((running_parts, running)) = running_parts.zip(version_of(running, pattern)) else {
-        return own.filter(|_| starts_tag);
+        return if starts_tag { own } else { None };
     };
     let alike = |parts: TagParts<'_>| {
         let is_alike =

@@ -3,7 +3,8 @@
 //!
 //! kubectl stores only `belay`'s output, which has the running image in place of the file's. So
 //! without this annotation, neither the next pipe nor the operator could tell whether somebody has
-//! changed the file. It holds nothing of the live workload, so an update leaves `kubectl diff` empty.
+//! changed the file. It holds nothing of the live workload, so an update leaves `kubectl diff`
+//! empty.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +21,8 @@ use crate::{
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Piped {
-    /// The file's images, if Belay follows the workload. All containers are listed, because which of
-    /// them it follows may show only with its first update.
+    /// The file's images, if Belay follows the workload. All containers are listed, because which
+    /// of them it follows may show only with its first update.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub images: BTreeMap<ContainerName, String>,
     /// The file's replica count, if it has one.
