@@ -43,8 +43,10 @@ impl Operator {
             }
             _ => {
                 // Without a workload there is no plan that could use the cause.
-                let pause = pause_write(step).filter(|_| scope.workload.is_some());
-                let Some(pause) = pause else { return false };
+                if scope.workload.is_none() {
+                    return false;
+                }
+                let Some(pause) = pause_write(step) else { return false };
                 let scaled_object = pause.scaled_object.to_owned();
                 Write::Pause { scaled_object, is_drop: pause.ends_pause }
             }

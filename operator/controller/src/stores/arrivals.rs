@@ -18,13 +18,14 @@
 //! - An object that cannot be read removes nothing. It counts as unreadable until the watch has
 //!   delivered it again, or has shown that it is gone.
 
-use std::{collections::HashMap, sync::PoisonError};
+use std::sync::PoisonError;
 
 use belay_adapters::cluster::watch::Unreadable;
 use kube::api::ObjectMeta;
 
 use super::{
     Kind, Object, Stores,
+    progress::{Progress, Since},
     version::{Revision, Version},
 };
 use crate::key::NamespacedName;
@@ -63,24 +64,6 @@ pub(crate) enum Watched<'a> {
     ListedUnreadable(&'a Unreadable),
     BecameUnreadable(&'a Unreadable),
     Deleted(&'a ObjectMeta),
-}
-
-/// How far the watch of one kind has come.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Progress {
-    mark: Version,
-    /// The uids that an answer has removed, until the watch reports their deletion too.
-    removed: HashMap<String, Since>,
-    /// While a list is running, the stored objects that it has not shown yet. Otherwise `None`.
-    unlisted: Option<HashMap<NamespacedName, Since>>,
-}
-
-/// When the stores have learned something.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Since {
-    /// Before the running list was requested, so the list knows better.
-    BeforeList,
-    Later,
 }
 
 impl Stores {

@@ -16,7 +16,7 @@ use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_engine::observed::ClaimFacts;
 use tokio::time::Instant;
 
-use super::{Revision, Stores, multimap::MultiMap};
+use super::{Revision, multimap::MultiMap};
 use crate::key::{NamespacedName, TargetId};
 
 /// Who must renew or end a claim.
@@ -152,19 +152,4 @@ fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
         }
     }
     hasher.finish()
-}
-
-impl Stores {
-    /// Stores a ScaledObject, or removes it if it is `None`.
-    pub(super) fn put_scaled_object(&self, id: &NamespacedName, object: Option<&ScaledObject>) {
-        let mut contents = self.contents();
-        let change = match object {
-            Some(object) => contents.claims.put(id.clone(), object, &self.pause_keys),
-            None => contents.claims.remove(id),
-        };
-        let keys = contents.keys_of_scaled_object(id, &change);
-        drop(contents);
-
-        self.enqueue_all(&keys);
-    }
 }

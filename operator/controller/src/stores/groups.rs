@@ -1,15 +1,15 @@
 //! Caches each group in the form that the engine reads, and queues its members when the group
 //! changes.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use belay_engine::{
-    group::{Fingerprint, Group, Peer},
+    group::{Group, Peer},
     settings::Settings,
 };
 
 use super::{Contents, Snapshot, Stores, workloads::Workload};
-use crate::key::{NamespacedName, TargetId, WorkloadId};
+use crate::key::TargetId;
 
 /// How many members stay in the cache: two groups of the largest size that is read. The limit is
 /// low because each member holds Releases that the store otherwise keeps compressed, and only
@@ -21,17 +21,6 @@ const DELAY_PER_MEMBER: Duration = Duration::from_millis(10);
 /// Like `DELAY_PER_MEMBER`, for a change that affects only the names and messages in the other
 /// members' statuses.
 const WORDING_DELAY_PER_MEMBER: Duration = Duration::from_millis(200);
-
-#[derive(Default)]
-pub(super) struct Groups {
-    /// The summary of each member, which the other members of its group read.
-    members: HashMap<WorkloadId, Arc<Peer>>,
-    by_name: HashMap<NamespacedName, Arc<Group>>,
-    /// The targets of each group's members.
-    targets: HashMap<NamespacedName, Vec<TargetId>>,
-    /// What each group looked like when its members were last queued.
-    fingerprints: HashMap<NamespacedName, Fingerprint>,
-}
 
 impl Contents {
     /// The members of the workload's group. It stops at one more than the limit, which is enough
@@ -109,23 +98,6 @@ impl Contents {
             self.groups.targets.remove(&id);
         } else {
             self.groups.targets.insert(id, targets);
-        }
-    }
-}
-
-impl Groups {
-    pub(super) fn forget(&mut self, workload: &Workload) {
-        if let Some(group) = workload.group_id() {
-            self.members.remove(&workload.id);
-            self.by_name.remove(&group);
-        }
-    }
-
-    /// Forgets the group's last fingerprint. The caller queues all members anyway, because one has
-    /// joined or left.
-    pub(super) fn forget_fingerprint(&mut self, workload: &Workload) {
-        if let Some(group) = workload.group_id() {
-            self.fingerprints.remove(&group);
         }
     }
 }

@@ -5,7 +5,9 @@
 //! queue. `arrivals` decides what enters the stores.
 
 mod arrivals;
+mod by_kind;
 mod claims;
+mod group_cache;
 mod groups;
 mod keys;
 mod multimap;
@@ -13,6 +15,7 @@ mod nodes;
 mod objects;
 mod packed;
 mod priority;
+mod progress;
 mod records;
 mod releases;
 mod runs;
@@ -59,7 +62,7 @@ pub(crate) struct Stores {
     prefix: AnnotationPrefix,
     pause_keys: PauseKeys,
     /// It is locked before `contents`.
-    progress: Mutex<HashMap<Kind, arrivals::Progress>>,
+    progress: Mutex<HashMap<Kind, progress::Progress>>,
     contents: Mutex<Contents>,
     enqueue: EnqueueFn,
     /// The keys to queue when the first list of Releases ends. `None` afterwards.
@@ -80,7 +83,7 @@ struct Contents {
     nodes: BTreeMap<String, SchedulingNode>,
     /// The annotations with which operators claim their pauses of KEDA's ScaledObjects.
     claims: Claims,
-    groups: groups::Groups,
+    groups: group_cache::Groups,
     unreadable: unreadable::UnreadableObjects,
 }
 
@@ -193,19 +196,6 @@ impl Stores {
             Priority::Routine if is_unpacked => Priority::Unpacked,
             priority => priority,
         }
-    }
-
-    pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
-        let mut snapshot = self.contents().snapshot(key, &self.prefix);
-        if self.is_listing() {
-            self.contents().estimate_neighbours(&mut snapshot, &self.prefix);
-        }
-        snapshot
-    }
-
-    /// The cheap part of a snapshot: no Releases, Rollbacks or neighbours.
-    pub(crate) fn partial_snapshot(&self, key: &Key) -> Snapshot {
-        self.contents().partial_snapshot(key, &self.prefix)
     }
 
     pub(crate) fn release_count(&self, target: &TargetId) -> usize {

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{
-    arrivals::Progress,
+    progress::Progress,
     tests::{DEPLOYMENT, id, listing_stores},
     *,
 };

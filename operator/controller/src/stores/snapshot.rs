@@ -14,7 +14,7 @@ use belay_engine::{
     observed::{Accuracy, ClaimFacts},
 };
 
-use super::{Contents, records::Record as _, workloads::Workload};
+use super::{Contents, Stores, records::Record as _, workloads::Workload};
 use crate::{
     key::{Key, NamespacedName, TargetId, WorkloadId},
     queue::Priority,
@@ -245,5 +245,20 @@ impl Contents {
             }
         }
         former
+    }
+}
+
+impl Stores {
+    pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
+        let mut snapshot = self.contents().snapshot(key, &self.prefix);
+        if self.is_listing() {
+            self.contents().estimate_neighbours(&mut snapshot, &self.prefix);
+        }
+        snapshot
+    }
+
+    /// The cheap part of a snapshot: no Releases, Rollbacks or neighbours.
+    pub(crate) fn partial_snapshot(&self, key: &Key) -> Snapshot {
+        self.contents().partial_snapshot(key, &self.prefix)
     }
 }
