@@ -1,4 +1,4 @@
-//! The client for all registries, and its settings.
+//! The client for all registries.
 
 use std::{
     fmt,
@@ -13,8 +13,7 @@ use reqwest::Url;
 use tower::util::MapFutureLayer;
 
 use super::{
-    AllowedHost, CloudIdentity, DnsLookup, HostPolicy, HostRefusal, Patience, RegistryError,
-    RequestKind,
+    AllowedHost, HostPolicy, Patience, RegistryError, RegistrySettings,
     cache::ContentCache,
     identity::CloudTokens,
     login_check::LoginChecks,
@@ -24,47 +23,6 @@ use super::{
     throttles::Throttles,
 };
 use crate::support::egress::{self, Proxy};
-
-#[derive(Debug, Clone)]
-pub struct RegistrySettings {
-    pub hosts: HostPolicy,
-    /// CA certificates to trust in addition to the system's.
-    pub ca: Vec<rustls::pki_types::CertificateDer<'static>>,
-    /// The timeout for all requests about one image together.
-    pub timeout: Duration,
-    /// The size limit of a response, in bytes. A page of tags may have twice as many.
-    pub size_limit: usize,
-    /// Resolves host names.
-    pub lookup: DnsLookup,
-    pub clock: Clock,
-    /// The proxy for all requests. It resolves names itself, so `hosts` must be
-    /// [closed](HostPolicy::closed) unless the user trusts it with that.
-    pub proxy: Option<Proxy>,
-    /// The operator's own `dockerconfigjson` file.
-    pub credentials_file: Option<PathBuf>,
-    /// The operator's cloud identity.
-    pub identity: Option<CloudIdentity>,
-    /// Set if a person waits for the answers.
-    pub patience: Option<Patience>,
-}
-
-impl RegistrySettings {
-    /// The default settings, with this host policy.
-    pub fn new(hosts: HostPolicy) -> Self {
-        Self {
-            hosts,
-            ca: Vec::new(),
-            timeout: Duration::from_secs(30),
-            size_limit: 4 << 20,
-            lookup: DnsLookup::system(),
-            clock: Clock::system(),
-            proxy: None,
-            credentials_file: None,
-            identity: None,
-            patience: None,
-        }
-    }
-}
 
 /// A client for all registries.
 pub struct Registry {
@@ -94,12 +52,7 @@ impl Registry {
     /// # Errors
     /// TLS cannot be set up.
     pub fn new(settings: RegistrySettings) -> Result<Self, egress::SetupError> {
-        let cloud_tokens = match &settings.identity {
-            Some(identity) => Some(CloudTokens::new(identity, &settings)?),
-            None => None,
-        };
-
-        let hosts = Arc::new(settings.hosts);
+        let hosts = Arc::new(settings.hosts.clone());
         let proxy = settings.proxy.as_ref();
         let places = Arc::new(Places::default());
         let counted = places.clone();
@@ -110,10 +63,16 @@ impl Registry {
                 connecting.await
             }
         });
-        let http = checked_client_builder(hosts.clone(), settings.lookup, &settings.ca, proxy)?
-            .pool_max_idle_per_host(IDLE_PER_HOST)
-            .connector_layer(count_handshakes)
-            .build()?;
+        let http =
+            checked_client_builder(hosts.clone(), settings.lookup.clone(), &settings.ca, proxy)?
+                .pool_max_idle_per_host(IDLE_PER_HOST)
+                .connector_layer(count_handshakes)
+                .build()?;
+
+        let cloud_tokens = match &settings.identity {
+            Some(identity) => Some(CloudTokens::new(identity, &settings, http.clone())?),
+            None => None,
+        };
 
         Ok(Self {
             http,
@@ -145,18 +104,6 @@ impl Registry {
         if !used.contains(listed) {
             used.push(listed.clone());
         }
-    }
-
-    /// Returns the base URL of the registry `HOST[:PORT]`, if the host policy allows it. `kind` is
-    /// only for the error: the URL must be allowed as a registry's, whatever it is needed for.
-    pub(super) fn base_url(&self, registry: &str, kind: RequestKind) -> Result<Url, RegistryError> {
-        let not_allowed =
-            |refusal| RegistryError::NotAllowed { host: registry.to_owned(), kind, refusal };
-
-        let url = format!("{}://{registry}", self.hosts.scheme(registry));
-        let url: Url = url.parse().map_err(|_| not_allowed(HostRefusal::InvalidUrl))?;
-        self.hosts.check_registry_request(&url, RequestKind::Manifest).map_err(not_allowed)?;
-        Ok(url)
     }
 
     /// Runs `work` with the timeout for one image.

@@ -63,7 +63,7 @@ impl Registry {
             return self.read_content(image, &digest, &access, with_date).await.map(Some);
         }
 
-        let base = self.base_url(image.host(), RequestKind::Manifest)?;
+        let base = self.hosts.base_url(image.host(), RequestKind::Manifest)?;
         let access = self.sessions.get(image, credential).map(|session| session.access);
         let (reply, access) =
             self.probe_with_login(Method::GET, &base, image, credential, access).await?;
@@ -143,7 +143,7 @@ impl Registry {
         member: &IndexMember,
         access: &Access,
     ) -> Result<bool, RegistryError> {
-        let base = self.base_url(image.host(), RequestKind::Manifest)?;
+        let base = self.hosts.base_url(image.host(), RequestKind::Manifest)?;
         let head = self.request_manifest(Method::HEAD, &base, image, &member.digest, access);
         let reply = self.with_timeout(image.host(), head).await?;
         match reply.status {
@@ -204,7 +204,7 @@ impl Registry {
     ) -> Result<Manifest, RegistryError> {
         let cell = self.contents.manifests.cell(image, digest);
         let manifest = cell.get_or_try_init(|| async {
-            let base = self.base_url(image.host(), RequestKind::Manifest)?;
+            let base = self.hosts.base_url(image.host(), RequestKind::Manifest)?;
             let reply = self.request_manifest(Method::GET, &base, image, digest, access).await?;
             parse_manifest(require_digest(reply, digest)?)
         });
@@ -219,7 +219,7 @@ impl Registry {
     ) -> Result<ImageConfig, RegistryError> {
         let cell = self.contents.configs.cell(image, digest);
         let config = cell.get_or_try_init(|| async {
-            let base = self.base_url(image.host(), RequestKind::Manifest)?;
+            let base = self.hosts.base_url(image.host(), RequestKind::Manifest)?;
             let url = image.url(&base, "blobs", digest);
             let reply = self.request(RegistryRequest::get(RequestKind::Blob, url, access)).await?;
             let reply = require_digest(reply, digest)?;

@@ -83,7 +83,7 @@ impl Registry {
         let cloud_token = async {
             let mut token = None;
             if may_use_operator_credentials && let Some(tokens) = &self.cloud_tokens {
-                match tokens.fetch_credential(self, image).await {
+                match tokens.fetch_credential(image).await {
                     Ok(credential) => token = credential,
                     Err(problem) => identity_problem = Some(problem),
                 }

@@ -132,7 +132,7 @@ impl Registry {
         credential: Option<&PullCredential>,
         cached_access: Option<Access>,
     ) -> Result<ImagePresence, RegistryError> {
-        let base = self.base_url(image.host(), RequestKind::Manifest)?;
+        let base = self.hosts.base_url(image.host(), RequestKind::Manifest)?;
         let (reply, access) =
             self.probe_with_login(Method::HEAD, &base, image, credential, cached_access).await?;
         if reply.status == StatusCode::NOT_FOUND {

@@ -7,7 +7,7 @@ use belay_api::limits::clip;
 use reqwest::Url;
 
 use super::{
-    RequestKind,
+    RegistryError, RequestKind,
     address::{is_link_local, is_public, parse_address},
 };
 use crate::support::{credential_file, egress::Proxy};
@@ -279,6 +279,18 @@ impl HostPolicy {
         let url = format!("http://{registry}").parse::<Url>();
         let allows_http = url.is_ok_and(|url| self.find_listed(&url).is_some());
         if allows_http { "http" } else { "https" }
+    }
+
+    /// Returns the base URL of the registry `HOST[:PORT]`, if the policy allows it. `kind` is
+    /// only for the error: the URL must be allowed as a registry's, whatever it is needed for.
+    pub(crate) fn base_url(&self, registry: &str, kind: RequestKind) -> Result<Url, RegistryError> {
+        let not_allowed =
+            |refusal| RegistryError::NotAllowed { host: registry.to_owned(), kind, refusal };
+
+        let url = format!("{}://{registry}", self.scheme(registry));
+        let url: Url = url.parse().map_err(|_| not_allowed(HostRefusal::InvalidUrl))?;
+        self.check_registry_request(&url, RequestKind::Manifest).map_err(not_allowed)?;
+        Ok(url)
     }
 
     fn lists_host(&self, host: &str) -> bool {

@@ -41,6 +41,7 @@ mod realm;
 mod reply;
 mod resolver;
 mod sessions;
+mod settings;
 pub mod support;
 mod tags;
 mod throttles;
@@ -48,7 +49,7 @@ mod token;
 
 pub use self::{
     access::Access,
-    client::{Registry, RegistrySettings},
+    client::Registry,
     content::Content,
     credential::{PullCredential, REFRESH_TOKEN_USER},
     credential_order::{CredentialResult, WorkloadCredentials},
@@ -62,4 +63,5 @@ pub use self::{
     patience::Patience,
     pull_secret::{PullSecret, SecretProblem, UnreadableSecret},
     resolver::{DnsLookup, checked_client_builder},
+    settings::RegistrySettings,
 };

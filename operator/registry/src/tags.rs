@@ -63,7 +63,7 @@ impl Registry {
         credential: Option<&PullCredential>,
         filters: &[TagFilter],
     ) -> Result<Option<Vec<Versions>>, RegistryError> {
-        let base = self.base_url(image.host(), RequestKind::Tags)?;
+        let base = self.hosts.base_url(image.host(), RequestKind::Tags)?;
         let mut session =
             self.sessions.take(image, credential).unwrap_or_else(|| RepositorySession {
                 access: Access::anonymous(&base, credential),

@@ -16,9 +16,9 @@ use serde_json::Value;
 use tower::BoxError;
 
 use super::{
-    Token,
     client::{TokenClient, no_token, with_form, xml_element},
     error::TokenError,
+    token::Token,
 };
 
 const STS: &str = "AWS STS";

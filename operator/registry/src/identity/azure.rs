@@ -6,11 +6,11 @@ use jsonwebtoken::dangerous::insecure_decode;
 use serde_json::Value;
 
 use super::{
-    Token,
     client::{TokenClient, no_token, with_form},
     error::TokenError,
+    token::Token,
 };
-use crate::{REFRESH_TOKEN_USER, Registry, RequestKind};
+use crate::{REFRESH_TOKEN_USER, RequestKind};
 
 const ENTRA: &str = "Microsoft Entra ID";
 
@@ -19,13 +19,9 @@ pub(super) fn is_registry(host: &str) -> bool {
     [".azurecr.io", ".azurecr.cn", ".azurecr.us"].iter().any(|suffix| host.ends_with(suffix))
 }
 
-pub(super) async fn fetch_token(
-    client: &TokenClient,
-    registry: &Registry,
-    host: &str,
-) -> Result<Token, TokenError> {
+pub(super) async fn fetch_token(client: &TokenClient, host: &str) -> Result<Token, TokenError> {
     let mut exchange_url =
-        registry.base_url(host, RequestKind::Token).map_err(TokenError::Registry)?;
+        client.hosts.base_url(host, RequestKind::Token).map_err(TokenError::Registry)?;
     exchange_url.set_path("/oauth2/exchange");
 
     let authority = client.variable("AZURE_AUTHORITY_HOST")?.trim_end_matches('/');
@@ -46,7 +42,7 @@ pub(super) async fn fetch_token(
     let access_token = answer["access_token"].as_str().ok_or_else(|| no_token(ENTRA))?;
 
     let request = with_form(
-        registry.http.post(exchange_url),
+        client.registries.post(exchange_url),
         &[
             ("grant_type", "access_token"),
             ("service", host),

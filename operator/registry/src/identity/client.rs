@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::error::TokenError;
 use crate::{
-    RegistrySettings,
+    HostPolicy, RegistrySettings,
     support::{body, credential_file, egress},
 };
 
@@ -27,6 +27,10 @@ pub(super) struct TokenClient {
     /// The client for the cloud's APIs. It skips the address check, because private endpoints have
     /// private addresses.
     pub(super) remote: Client,
+    /// The client for a registry that takes part in the exchange. A tenant chooses the registry, so
+    /// its address is checked.
+    pub(super) registries: Client,
+    pub(super) hosts: HostPolicy,
     pub(super) clock: Clock,
     environment: Environment,
     timeout: Duration,
@@ -36,10 +40,13 @@ impl TokenClient {
     pub(super) fn new(
         environment: Environment,
         settings: &RegistrySettings,
+        registries: Client,
     ) -> Result<Self, egress::SetupError> {
         Ok(Self {
             local: egress::builder(&settings.ca, None)?.no_proxy().build()?,
             remote: egress::builder(&settings.ca, settings.proxy.as_ref())?.build()?,
+            registries,
+            hosts: settings.hosts.clone(),
             clock: settings.clock.clone(),
             environment,
             // An exchange takes up to two requests, and the image check needs time too.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use belay_clock::after;
 use serde::Deserialize;
 
-use super::{Token, client::TokenClient, error::TokenError};
+use super::{client::TokenClient, error::TokenError, token::Token};
 
 /// Whether `host` belongs to Artifact Registry or to Container Registry.
 pub(super) fn is_registry(host: &str) -> bool {

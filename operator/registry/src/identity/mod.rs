@@ -6,23 +6,25 @@
 mod aws;
 mod azure;
 mod client;
+mod cloud;
 mod error;
 mod google;
+mod token;
 
 use std::{
     collections::HashMap,
-    fmt,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use belay_clock::{after, between};
-use belay_connect::Environment;
 use belay_engine::support::backoff;
 use jiff::Timestamp;
+use token::Token;
 
+pub use self::cloud::{Cloud, CloudIdentity};
 use self::{client::TokenClient, error::TokenError};
-use super::{Image, PullCredential, Registry, RegistrySettings, error::OperatorCredentialError};
+use super::{Image, PullCredential, RegistrySettings, error::OperatorCredentialError};
 use crate::support::egress::SetupError;
 
 /// The back-off after a failed exchange starts at the minimum, and doubles up to the maximum.
@@ -32,32 +34,6 @@ const MAX_BACKOFF: Duration = Duration::from_mins(1);
 const MIN_LIFETIME: Duration = Duration::from_secs(30);
 /// The cache is emptied at this size. Tenants choose the registries, so it could grow without end.
 const MAX_TOKENS: usize = 256;
-/// Takes the place of a Secret's name in messages: "the pull secret of the operator".
-const SECRET_NAME: &str = "of the operator (registry.identity)";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cloud {
-    /// ECR, through IRSA or EKS Pod Identity.
-    Aws,
-    /// Artifact Registry, through the metadata server.
-    Google,
-    /// Azure Container Registry, through workload identity.
-    Azure,
-}
-
-/// The operator's cloud identity.
-#[derive(Clone)]
-pub struct CloudIdentity {
-    pub cloud: Cloud,
-    /// The pod's environment variables.
-    pub environment: Environment,
-}
-
-impl fmt::Debug for CloudIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.cloud.fmt(f)
-    }
-}
 
 /// The registries that one token is valid for.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -81,17 +57,6 @@ impl Audience {
             Cloud::Azure if azure::is_registry(host) => Some(Self::Acr(registry.to_owned())),
             Cloud::Google | Cloud::Azure => None,
         }
-    }
-}
-
-struct Token {
-    credential: PullCredential,
-    expires: Timestamp,
-}
-
-impl Token {
-    fn new(username: &str, password: &str, expires: Timestamp) -> Self {
-        Self { credential: PullCredential::new(SECRET_NAME, username, password), expires }
     }
 }
 
@@ -129,13 +94,15 @@ pub(super) struct CloudTokens {
 }
 
 impl CloudTokens {
+    /// `registries` is the HTTP client that checks the addresses of registries.
     pub(super) fn new(
         identity: &CloudIdentity,
         settings: &RegistrySettings,
+        registries: reqwest::Client,
     ) -> Result<Self, SetupError> {
         Ok(Self {
             cloud: identity.cloud,
-            client: TokenClient::new(identity.environment.clone(), settings)?,
+            client: TokenClient::new(identity.environment.clone(), settings, registries)?,
             cached: Mutex::default(),
         })
     }
@@ -144,7 +111,6 @@ impl CloudTokens {
     /// its lifetime. If that fails, the old token is used until it expires.
     pub(super) async fn fetch_credential(
         &self,
-        registry: &Registry,
         image: &Image,
     ) -> Result<Option<PullCredential>, OperatorCredentialError> {
         let Some(audience) = Audience::for_registry(self.cloud, image.registry()) else {
@@ -154,7 +120,7 @@ impl CloudTokens {
         let clock = &self.client.clock;
 
         if clock.now() >= cached.renew_at {
-            match self.exchange(registry, &audience).await {
+            match self.exchange(&audience).await {
                 Ok(token) => *cached = CachedToken::new(token, clock.now()),
                 Err(error) => {
                     let problem = error.to_string();
@@ -184,15 +150,11 @@ impl CloudTokens {
         tokens.entry(audience.clone()).or_default().clone()
     }
 
-    async fn exchange(
-        &self,
-        registry: &Registry,
-        audience: &Audience,
-    ) -> Result<Token, TokenError> {
+    async fn exchange(&self, audience: &Audience) -> Result<Token, TokenError> {
         let token = match audience {
             Audience::Ecr(region) => aws::fetch_token(&self.client, region).await?,
             Audience::Google => google::fetch_token(&self.client).await?,
-            Audience::Acr(host) => azure::fetch_token(&self.client, registry, host).await?,
+            Audience::Acr(host) => azure::fetch_token(&self.client, host).await?,
         };
 
         // The renewal is due after half of the lifetime, and the token must be usable until then.

@@ -46,7 +46,8 @@ fn paged(seen: &Seen, count: usize, most: usize, link: Option<&str>) -> Response
     }
     let start = parameter(seen, "last").map_or(0, |last| last[4..].parse::<usize>().unwrap() + 1);
     let end = count.min(start + size(seen).min(most));
-    let link = link.filter(|_| end < count).map(|link| {
+    let link = if end < count { link } else { None };
+    let link = link.map(|link| {
         let link = link.replace("HOST", seen.headers["host"].to_str().unwrap());
         format!("<{link}?n={most}&last=1.0.{}>; rel=\"next\", ", end - 1)
     });
