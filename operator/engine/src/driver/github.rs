@@ -4,25 +4,16 @@
 //! until the plan has stored a `Journal` on the Rollback, so that every change is recorded first.
 
 use belay_api::limits::clip;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{DeployState, DriverAnswer, DriverRequest, InvalidOptions, Journal, ResolvedRollback};
-use crate::{annotations::RepoSlug, support::json::text};
+pub use super::request::GithubDeployment;
+use super::{DeployState, DriverAnswer, DriverRequest, InvalidOptions, ResolvedRollback};
+use crate::{annotations::RepoSlug, stored::journal::Journal, support::json::text};
 
 const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that \
                          the deployed commit has";
 /// GitHub's limit on the length of a description.
 const MAX_DESCRIPTION: usize = 140;
-
-/// A deployment to create.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GithubDeployment {
-    /// `OWNER/NAME`.
-    pub repo: String,
-    /// The request body.
-    pub body: Value,
-}
 
 impl GithubDeployment {
     pub(super) fn for_rollback(

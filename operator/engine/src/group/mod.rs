@@ -4,12 +4,14 @@
 //! plan. So a [`Peer`] is parsed once after its objects change, the [`GroupView`] is combined once
 //! after any member changes, and all members plan from the same [`Group`].
 
+mod derived;
 mod fingerprint;
 mod peer;
 mod view;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
+use derived::Derived;
 use serde::{Deserialize, Serialize};
 
 pub use self::{fingerprint::Fingerprint, peer::Peer};
@@ -49,22 +51,5 @@ impl Group {
     /// another.
     pub fn fingerprint(&self, settings: &Settings) -> Fingerprint {
         self.view(settings).fingerprint
-    }
-}
-
-/// A cached value that is computed from the other fields of its struct, so debug files and
-/// comparisons leave it out.
-#[derive(Debug)]
-struct Derived<T>(OnceLock<T>);
-
-impl<T> Default for Derived<T> {
-    fn default() -> Self {
-        Self(OnceLock::new())
-    }
-}
-
-impl<T> PartialEq for Derived<T> {
-    fn eq(&self, _: &Self) -> bool {
-        true
     }
 }

@@ -13,7 +13,7 @@ use belay_api::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Derived, Fingerprint};
+use super::{Fingerprint, derived::Derived};
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings, annotation},
     fallback::settings_in_force,

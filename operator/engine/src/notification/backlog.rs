@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{Event, urgent_flags};
+use super::{Event, event::urgent_flags};
 
 /// How many events can wait for one webhook.
 const CAPACITY: usize = 1_000;

@@ -6,7 +6,7 @@ use belay_api::limits;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{Chat, Event, chat::Turn, teams, urgent_flags, wording::Line};
+use super::{Chat, Event, chat::Turn, event::urgent_flags, teams, wording::Line};
 
 /// The room that is kept for the cluster's name and for the line that counts the omitted events.
 const RESERVED_LENGTH: usize = 500;

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Event, EventKind, Outlook, Subject, setback::Setback};
+use super::{Event, EventKind, Outlook, event::Subject, setback::Setback};
 
 /// An event that gets a line.
 #[derive(Debug)]

@@ -25,7 +25,7 @@ use self::{
     syncs::{Syncs, history_id},
 };
 use super::{
-    DeployState, DriverAnswer, DriverRequest, InvalidOptions, MAX_DETAIL, ResolvedRollback,
+    DeployState, DriverAnswer, DriverRequest, InvalidOptions, ResolvedRollback, answer::MAX_DETAIL,
 };
 use crate::{
     stored::journal::{Journal, SourceRevisions, SyncBaseline},
@@ -36,7 +36,7 @@ const APP_NAME: &str = "argocd_app_name";
 const APP_NAMESPACE: &str = "argocd_app_namespace";
 const REVISION_NAME: &str = "target_revision_name";
 /// The keys that a Rollback's `deploymentOptions` may have.
-pub(super) const OPTIONS: [&str; 3] = [APP_NAME, APP_NAMESPACE, REVISION_NAME];
+const OPTIONS: [&str; 3] = [APP_NAME, APP_NAMESPACE, REVISION_NAME];
 /// The name of the entry in an operation's `info` that marks a sync as Belay's.
 const SYNC_MARK: &str = "belay-rollback";
 
@@ -69,7 +69,7 @@ impl ApplicationSync {
         let spec = &resolved.rollback.spec;
         for key in spec.deployment_options.keys() {
             if !OPTIONS.contains(&key.as_str()) {
-                return Err(InvalidOptions::UnknownArgocdOption(key.clone()));
+                return Err(InvalidOptions::Unknown { option: key.clone(), known: &OPTIONS });
             }
         }
 

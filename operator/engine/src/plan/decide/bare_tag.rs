@@ -12,7 +12,11 @@ use std::{
 
 use belay_api::{Release, annotations::OnFailure, target::Note};
 
-use super::{Decision, Reapply, Rule, advance, pin, select};
+use super::{
+    advance,
+    decision::{Decision, Reapply, Rule},
+    pin, select,
+};
 use crate::{
     history::{
         activations, healthy_since, is_first_pin, is_known_to_fail, is_same, last_activation, tag,

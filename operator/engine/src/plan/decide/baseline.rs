@@ -13,7 +13,7 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    Rule, decide_to_write,
+    decision::{Rule, decide_to_write},
     pin::{self, NoPin},
     select,
 };

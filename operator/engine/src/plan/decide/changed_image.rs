@@ -14,7 +14,9 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Decision, Reapply, Rule, baseline, decide_to_write, denied,
+    baseline,
+    decision::{Decision, Reapply, Rule, decide_to_write},
+    denied,
     meaning::{ForeignChange, Meaning, Method},
 };
 use crate::{

@@ -8,72 +8,35 @@ mod advance;
 mod bare_tag;
 mod baseline;
 mod changed_image;
+mod decision;
 mod denied;
 mod foreign_rollout;
 mod meaning;
 mod pin;
+mod refused_rollback;
 mod request;
 mod restore;
+mod rollback_course;
 mod select;
 mod upgrade_mark;
 
-use std::ops::ControlFlow::{self, Break, Continue};
+use std::ops::ControlFlow::{Break, Continue};
 
-use belay_api::{Release, Rollback};
+use decision::{Rule, decide_to_write};
 
 pub(super) use self::{
-    advance::{Cleared, Updates, check_concurrency},
+    advance::{Cleared, check_concurrency},
+    decision::{Decision, Reapply},
     select::preview,
 };
 use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};
 use super::{
-    Rollout, Step,
-    deploy::Choice,
+    Rollout,
     findings::{Findings, Stall, gitops_message},
-    rollback::{self, Action, Questions, failure},
+    rollback::{self, failure},
     source::rebuild,
     target_view::Target,
 };
-use crate::history::name;
-
-/// Where the target goes next. `prepare` turns it into a write.
-pub(super) enum Decision<'a> {
-    Stay,
-    /// One of Belay's own objects must change first.
-    Write(Step),
-    /// A read in the background, such as one of the registry, must answer first.
-    AwaitLookup,
-    RollBack {
-        rollback: &'a Rollback,
-        to: &'a Release,
-    },
-    /// Write a version that has run already.
-    Apply(Reapply, &'a Release),
-    /// Accept the request of `deploy`, if the registry has its images.
-    Accept(Box<Choice>),
-    /// Go forward to a newer version, if one may start.
-    Advance {
-        updates: Updates,
-        /// The field manager of a `kubectl rollout undo`. The next update may force its apply
-        /// against it.
-        force_against: Option<&'a str>,
-    },
-}
-
-/// Why Belay writes a version that has run already. No gate applies to such a write.
-#[derive(Clone, Copy)]
-pub(super) enum Reapply {
-    /// The target goes to a version that it or its group ran earlier.
-    Restore,
-    /// The Release that ran last lost its image, and gets it back.
-    Repair,
-    /// The fixed tag gets the digest that the pods already run.
-    FirstPin,
-}
-
-/// A rule either ends the stage with a decision, or passes a value on to the later rules. So a `?`
-/// after a rule returns its decision, if it has made one.
-type Rule<'a, T = ()> = ControlFlow<Decision<'a>, T>;
 
 pub(super) fn decide<'a>(
     target: &Target<'a>,
@@ -89,7 +52,9 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
     decide_to_write(upgrade_mark::maintain(target, findings))?;
     let meaning = meaning::interpret(target);
     let change = changed_image::respond(target, meaning.as_ref(), findings)?;
-    carry_out_rollback(target, rollout, findings)?;
+    if let Some(decision) = rollback_course::carry_out(target, rollout, findings) {
+        return Break(decision);
+    }
 
     // A bare tag is the fixed tag without a digest. Belay writes the digest that should run.
     if change == ChangeOutcome::Accepted {
@@ -152,45 +117,4 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         ChangeOutcome::Accepted | ChangeOutcome::Contested => None,
     };
     Break(Decision::Advance { updates: advance::choose(target, rollout, findings), force_against })
-}
-
-fn carry_out_rollback<'a>(
-    target: &Target<'a>,
-    rollout: &Rollout,
-    findings: &mut Findings,
-) -> Rule<'a> {
-    let questions = Questions {
-        ready_update: advance::ready_update,
-        is_accident: meaning::is_certain_accident,
-    };
-    match rollback::carry_out(target, rollout, questions, findings) {
-        Some(Action::Write(step)) => Break(Decision::Write(step)),
-        Some(Action::AwaitLookup) => Break(Decision::AwaitLookup),
-        Some(Action::Attempt { rollback, to }) => Break(Decision::RollBack { rollback, to }),
-        None => Continue(()),
-    }
-}
-
-/// Ends the stage with the step, if there is one.
-fn decide_to_write<'a>(step: impl Into<Option<Step>>) -> Rule<'a> {
-    match step.into() {
-        Some(step) => Break(Decision::Write(step)),
-        None => Continue(()),
-    }
-}
-
-impl Decision<'_> {
-    /// The names of the Releases to move to or to offer, which may not exist yet.
-    pub(super) fn release_names(&self, target: &Target<'_>) -> Vec<String> {
-        match self {
-            Self::Stay | Self::Write(_) | Self::AwaitLookup => Vec::new(),
-            Self::RollBack { to, .. } | Self::Apply(_, to) => vec![name(to).to_owned()],
-            Self::Accept(choice) => vec![target.release_name(&choice.candidate.tag)],
-            Self::Advance { updates, .. } => {
-                let cleared = updates.cleared.as_deref().map(Cleared::candidate);
-                let candidates = cleared.into_iter().chain(&updates.waiting);
-                candidates.map(|candidate| target.release_name(&candidate.tag)).collect()
-            }
-        }
-    }
 }

@@ -13,7 +13,10 @@ use std::{
 use belay_api::Release;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Decision, Reapply, Rule, advance::check_concurrency, decide_to_write};
+use super::{
+    advance::check_concurrency,
+    decision::{Decision, Reapply, Rule, decide_to_write},
+};
 use crate::{
     history::{activations, created, images, tag, version},
     judge::PodFacts,

@@ -7,7 +7,7 @@
 
 use belay_api::{Release, Rollback, reasons::InProgressReason, target::WaitReason};
 
-use super::{course::Questions, status::RollbackEnd};
+use super::meaning;
 use crate::{
     history::{
         RollbackPhase, attempts, end_time, from_release_name, has_started, is_refused, is_same,
@@ -17,6 +17,7 @@ use crate::{
     plan::{
         Step,
         findings::{Findings, Stall},
+        rollback::status::RollbackEnd,
         target_view::Target,
     },
     stored::run_causes::Began,
@@ -73,7 +74,6 @@ pub(super) fn keep_trying_in_group(target: &Target<'_>, rollback: &Rollback) -> 
 /// image that nobody has meant is no fix, so the Rollback goes on and replaces it.
 pub(super) fn end_if_image_changed(
     target: &Target<'_>,
-    questions: Questions,
     rollback: &Rollback,
 ) -> Option<RollbackEnd> {
     let keeps_trying = is_system(rollback) || RollbackPhase::of(rollback).keeps_trying();
@@ -81,7 +81,7 @@ pub(super) fn end_if_image_changed(
         return None;
     }
     let is_at_destination = target.active.map(name) == to_release_name(rollback);
-    if has_started(rollback) && !is_at_destination && (questions.is_accident)(target) {
+    if has_started(rollback) && !is_at_destination && meaning::is_certain_accident(target) {
         return None;
     }
 

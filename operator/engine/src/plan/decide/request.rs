@@ -2,7 +2,10 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use super::{Decision, Rule, decide_to_write, select};
+use super::{
+    decision::{Decision, Rule, decide_to_write},
+    select,
+};
 use crate::{
     plan::{
         deploy::{self, Choice},

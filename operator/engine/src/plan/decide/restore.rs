@@ -12,7 +12,7 @@ use belay_api::{
     release::{Activation, Verdict},
 };
 
-use super::{Decision, Reapply, Rule};
+use super::decision::{Decision, Reapply, Rule};
 use crate::{
     annotations::Hold,
     history::{

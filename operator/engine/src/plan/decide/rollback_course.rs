@@ -13,10 +13,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    crashing, refused,
-    status::{RollbackEnd, status_without_refusal, write_rollback},
-};
+use super::{advance, decision::Decision, refused_rollback};
 use crate::{
     history::{
         RollbackPhase, attempts, from_release_name, has_started, is_group_rollback, is_proven,
@@ -28,6 +25,10 @@ use crate::{
         Lookup, Rollout, Step,
         availability::healthy_template,
         findings::{Findings, Progress},
+        rollback::{
+            crashing,
+            status::{RollbackEnd, status_without_refusal, write_rollback},
+        },
         source::registry::{Recheck, avoids_gone_images, recheck},
         target_view::Target,
     },
@@ -37,46 +38,24 @@ use crate::{
 /// How long a Rollback waits for KEDA to resume, once the pods of a proven version serve.
 const MAX_WAIT_FOR_KEDA: SignedDuration = SignedDuration::from_secs(25);
 
-/// What a Rollback needs next.
-pub(crate) enum Action<'a> {
-    Write(Step),
-    /// The registry must answer first.
-    AwaitLookup,
-    /// The destination's images are due.
-    Attempt {
-        rollback: &'a Rollback,
-        to: &'a Release,
-    },
-}
-
-/// What a Rollback must know, and only `decide` can tell.
-#[derive(Clone, Copy)]
-pub(crate) struct Questions {
-    /// The tag of a newer version that has passed every gate.
-    pub(crate) ready_update: fn(&Target<'_>) -> Option<String>,
-    /// Whether it is certain that nobody has meant to write the live image.
-    pub(crate) is_accident: fn(&Target<'_>) -> bool,
-}
-
 /// Advances one Rollback. A user's Rollback pre-empts an automatic or a refused one; otherwise they
 /// run in order.
-pub(crate) fn carry_out<'a>(
+pub(super) fn carry_out<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
-    questions: Questions,
     findings: &mut Findings,
-) -> Option<Action<'a>> {
+) -> Option<Decision<'a>> {
     let history = &target.history;
     // This comes first, so that a person's Rollback inherits nothing from one that is outdated.
     for rollback in history.pending_rollbacks() {
-        if let Some(end) = refused::end_if_image_changed(target, questions, rollback) {
-            return Some(Action::Write(history.end_rollback(rollback, &end, findings)));
+        if let Some(end) = refused_rollback::end_if_image_changed(target, rollback) {
+            return Some(Decision::Write(history.end_rollback(rollback, &end, findings)));
         }
     }
 
-    let rollback = match refused::Succession::find(target) {
+    let rollback = match refused_rollback::Succession::find(target) {
         Some(succession) if has_started(succession.successor) => {
-            return Some(Action::Write(succession.hand_over(target, findings)));
+            return Some(Decision::Write(succession.hand_over(target, findings)));
         }
         // If the successor is rejected at its start, the other Rollback goes on.
         Some(succession) => succession.successor,
@@ -91,10 +70,10 @@ pub(crate) fn carry_out<'a>(
     }
 
     let next = match rollback.status.as_ref().and_then(|status| status.start_time.as_ref()) {
-        Some(started) => follow(target, rollout, questions, rollback, started.0, findings),
+        Some(started) => follow(target, rollout, rollback, started.0, findings),
         None => start(target, rollback, findings),
     };
-    next.unwrap_or_else(|end| Some(Action::Write(history.end_rollback(rollback, &end, findings))))
+    next.unwrap_or_else(|end| Some(Decision::Write(history.end_rollback(rollback, &end, findings))))
 }
 
 /// Chooses the destination and stores it. The error says how the Rollback ends instead.
@@ -102,7 +81,7 @@ fn start<'a>(
     target: &Target<'a>,
     rollback: &Rollback,
     findings: &mut Findings,
-) -> Result<Option<Action<'a>>, RollbackEnd> {
+) -> Result<Option<Decision<'a>>, RollbackEnd> {
     // The drivers of pipelines do not apply to a workload that Belay updates itself.
     match rollback.spec.driver {
         Driver::Native => {}
@@ -120,7 +99,7 @@ fn start<'a>(
         let to = target
             .resolve_destination(from, named, rollback.spec.force)
             .map_err(RollbackEnd::rejected)?;
-        return Ok(Some(Action::Write(
+        return Ok(Some(Decision::Write(
             target.history.begin_rollback(rollback, from, to, findings),
         )));
     }
@@ -144,7 +123,7 @@ fn return_to_skipped<'a>(
     target: &Target<'a>,
     rollback: &Rollback,
     findings: &mut Findings,
-) -> Option<Action<'a>> {
+) -> Option<Decision<'a>> {
     let from = target.history.release(from_release_name(rollback)?)?;
     let skipped = crashing::skipped_in_outage(target, rollback, from)?;
     go_to(target, rollback, from, skipped, findings)
@@ -157,15 +136,15 @@ fn go_to<'a>(
     from: &Release,
     to: &Release,
     findings: &mut Findings,
-) -> Option<Action<'a>> {
+) -> Option<Decision<'a>> {
     match recheck(target, rollback, to) {
         Recheck::Gone => None,
         Recheck::Ask(image) => {
             findings.look_up(Lookup::Image(image));
-            Some(Action::AwaitLookup)
+            Some(Decision::AwaitLookup)
         }
         Recheck::Deployable(_) => {
-            Some(Action::Write(target.history.begin_rollback(rollback, from, to, findings)))
+            Some(Decision::Write(target.history.begin_rollback(rollback, from, to, findings)))
         }
     }
 }
@@ -174,18 +153,17 @@ fn go_to<'a>(
 fn follow<'a>(
     target: &Target<'a>,
     rollout: &Rollout,
-    questions: Questions,
     rollback: &'a Rollback,
     started: Timestamp,
     findings: &mut Findings,
-) -> Result<Option<Action<'a>>, RollbackEnd> {
+) -> Result<Option<Decision<'a>>, RollbackEnd> {
     let history = &target.history;
     let to = to_release_name(rollback).and_then(|name| history.release(name));
     let to = to.ok_or_else(|| RollbackEnd::failed("the Release to go to is gone"))?;
     let is_at_destination = history.is_active(to);
     if is_at_destination && is_refused(rollback) {
         let step = write_rollback(rollback, status_without_refusal(rollback));
-        return Ok(Some(Action::Write(step)));
+        return Ok(Some(Decision::Write(step)));
     }
     if is_at_destination && let Some(action) = return_to_skipped(target, rollback, findings) {
         return Ok(Some(action));
@@ -201,7 +179,7 @@ fn follow<'a>(
         timeout = time::after_signed(timeout, target.workload.rollout.planned_waits());
     }
     if is_at_destination
-        && let Some(end) = end_before_verdict(target, rollout, questions, to, timeout, findings)
+        && let Some(end) = end_before_verdict(target, rollout, to, timeout, findings)
     {
         return Err(end);
     }
@@ -215,7 +193,7 @@ fn follow<'a>(
         });
     }
 
-    let in_progress = |reason| Ok(history.report_progress(rollback, reason).map(Action::Write));
+    let in_progress = |reason| Ok(history.report_progress(rollback, reason).map(Decision::Write));
     findings.set_wanted_release(to);
     if is_at_destination && rollout.awaits_autoscaling {
         // `Progressing` must stay `Resuming`: it tells the next reconcile that KEDA was paused.
@@ -224,7 +202,7 @@ fn follow<'a>(
     }
 
     findings.wait_until(WaitReason::RollbackTimeout, timeout);
-    refused::report(rollback, to, findings);
+    refused_rollback::report(rollback, to, findings);
     let message = format!("to {}", tag(to));
     if target.workload.rollout.paused {
         findings.show_progress(Progress::RollbackPaused, message);
@@ -249,15 +227,17 @@ fn follow<'a>(
             target.owner_name()
         )));
     }
-    if let Some(step) = refused::keep_trying_in_group(target, rollback) {
-        return Ok(Some(Action::Write(step)));
+    if let Some(step) = refused_rollback::keep_trying_in_group(target, rollback) {
+        return Ok(Some(Decision::Write(step)));
     }
     if matches!(RollbackPhase::of(rollback), RollbackPhase::Refused { .. }) {
-        return Ok(refused::await_next_attempt(target, rollback, findings).map(Action::Write));
+        return Ok(
+            refused_rollback::await_next_attempt(target, rollback, findings).map(Decision::Write)
+        );
     }
     Ok(Some(match block_left_versions(target, rollback, to) {
-        Some(step) => Action::Write(step),
-        None => Action::Attempt { rollback, to },
+        Some(step) => Decision::Write(step),
+        None => Decision::RollBack { rollback, to },
     }))
 }
 
@@ -280,7 +260,6 @@ fn end_by_verdict(target: &Target<'_>, rollout: &Rollout, to: &Release) -> Optio
 fn end_before_verdict(
     target: &Target<'_>,
     rollout: &Rollout,
-    questions: Questions,
     to: &Release,
     timeout: Timestamp,
     findings: &mut Findings,
@@ -288,7 +267,7 @@ fn end_before_verdict(
     // The destination's pods fail too. If a newer version is ready, it need not wait for the
     // timeout.
     if let Some(pod) = target.failing_pod() {
-        let next = (questions.ready_update)(target)?;
+        let next = advance::ready_update(target)?;
         return Some(RollbackEnd::failed(format!("{pod}; {next} does not wait for it")));
     }
 

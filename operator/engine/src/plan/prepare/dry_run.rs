@@ -7,7 +7,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use jiff::SignedDuration;
 
-use super::{Check, ImageChange, ownership};
+use super::{ImageChange, check::Check, ownership};
 use crate::{
     observed::DryRun,
     plan::{Intent, Lookup, StageOutcome, findings::Findings, target_view::Target},

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::Check;
+use super::check::Check;
 use crate::{
     annotations::ContainerName,
     image::{ImageRef, digest_of, has_digest},

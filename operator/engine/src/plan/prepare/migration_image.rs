@@ -8,7 +8,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{Release, annotations::AnnotationKey, target::Gate};
 
-use super::{Check, image};
+use super::{check::Check, image};
 use crate::{
     annotations::LiveContainer,
     history::{has_digest_or_label, images},

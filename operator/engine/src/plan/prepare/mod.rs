@@ -1,6 +1,7 @@
 //! Turns a decision into a write. This is the only code that builds an apply.
 
 mod change;
+mod check;
 mod dry_run;
 mod image;
 mod migration_image;
@@ -9,7 +10,7 @@ mod reason;
 mod release;
 mod request;
 
-use std::ops::ControlFlow::{self, Break, Continue};
+use std::ops::ControlFlow::{Break, Continue};
 
 use self::change::ImageChange;
 use super::{
@@ -17,10 +18,6 @@ use super::{
     findings::Findings, pause, rollback, target_view::Target,
 };
 use crate::history::{is_refused, name};
-
-/// A check either ends the stage, or passes a value on to the later checks. So a `?` after a check
-/// returns the outcome of the stage, if the check has ended it.
-type Check<T = ()> = ControlFlow<StageOutcome, T>;
 
 pub(super) fn prepare<'a>(
     target: &Target<'a>,

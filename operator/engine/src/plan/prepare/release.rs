@@ -14,7 +14,9 @@ use belay_api::{
 };
 
 use super::{
-    Check, ImageChange, dry_run,
+    ImageChange,
+    check::Check,
+    dry_run,
     image::{self, CheckedImage},
     migration_image, ownership,
 };

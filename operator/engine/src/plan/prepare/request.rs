@@ -7,7 +7,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use belay_api::{Release, annotations::ImageCheck, target::Gate};
 
-use super::{Check, StageOutcome, release};
+use super::{StageOutcome, check::Check, release};
 use crate::{
     observed::ImageAnswer,
     plan::{

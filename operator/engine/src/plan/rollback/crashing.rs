@@ -18,7 +18,7 @@ use crate::{
 /// Moves the Releases that were crashing when they were replaced behind the others. It stops at the
 /// first Release with a migration, because earlier ones never ran on its schema. While the
 /// annotation `before` is set, every Release counts as having one.
-pub(super) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
+pub(crate) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Release]) {
     let first_migrated = destinations.iter().position(|release| {
         group::has_migration(target) || target.migration_record(release).is_some()
     });
@@ -30,7 +30,7 @@ pub(super) fn put_crashing_last(target: &Target<'_>, destinations: &mut [&Releas
 }
 
 /// The crashing Release that a Rollback has skipped, once the Rollback's own pods have failed too.
-pub(super) fn skipped_in_outage<'a>(
+pub(crate) fn skipped_in_outage<'a>(
     target: &Target<'a>,
     rollback: &Rollback,
     from: &Release,

@@ -12,7 +12,7 @@
 //! The mark also lists the chart's images that a person has *accepted* in place of the running
 //! ones, for example with `--accept-image`.
 
-use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, release::Activation};
+use belay_api::{Release, release::Activation};
 use belay_workload::{image::is_spelled_as, stored::helm_upgrade::UpgradeMark};
 use jiff::Timestamp;
 
@@ -21,46 +21,14 @@ use crate::{
     annotations::is_helm,
     history::{activations, images, last_activation, open_activation},
     image::ImageRef,
-    observed::WorkloadFacts,
     stored::run_causes::Began,
 };
-
-/// The marks of a workload, parsed once for each plan.
-pub(super) struct UpgradeMarks<'a> {
-    on_workload: Option<UpgradeMark>,
-    /// The Release on which Belay has saved a mark.
-    saved_on: Option<&'a Release>,
-    /// The mark on that Release, unless it is from a deleted workload.
-    saved: Option<UpgradeMark>,
-}
 
 /// A followed image that Helm owns.
 struct HelmImage<'a> {
     image: &'a str,
     /// The time of Helm's last write to the workload. Helm wrote the image no later than that.
     written: Option<Timestamp>,
-}
-
-impl<'a> UpgradeMarks<'a> {
-    pub(super) fn parse(
-        workload: &WorkloadFacts,
-        releases: &[&'a Release],
-        prefix: &AnnotationPrefix,
-    ) -> Self {
-        let key = prefix.key(AnnotationKey::HelmUpgrade);
-        let on_workload = workload.annotations.get(&key).and_then(|text| UpgradeMark::parse(text));
-
-        let stored = releases.iter().find_map(|release| {
-            let text = release.metadata.annotations.as_ref()?.get(&key)?;
-            Some((*release, text))
-        });
-        let Some((release, text)) = stored else {
-            return Self { on_workload, saved_on: None, saved: None };
-        };
-
-        let saved = UpgradeMark::parse(text).filter(|mark| mark.start.time >= workload.created);
-        Self { on_workload, saved_on: Some(release), saved }
-    }
 }
 
 impl<'a> Target<'a> {

@@ -9,6 +9,7 @@ mod chosen;
 mod helm_upgrade;
 mod images;
 mod lineage;
+mod marks;
 mod member;
 mod order;
 mod owners;
@@ -28,7 +29,7 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use self::helm_upgrade::UpgradeMarks;
+use self::marks::UpgradeMarks;
 pub(super) use self::{
     active::{CLIENT_SIDE_APPLY, Replaced},
     member::Member,
