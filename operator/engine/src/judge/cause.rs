@@ -128,7 +128,8 @@ impl ContainerCause {
         }
     }
 
-    /// Describes a crash with the status that `kubectl get pods` shows, as a rollout's verdict does.
+    /// Describes a crash with the status that `kubectl get pods` shows, as a rollout's verdict
+    /// does.
     pub(crate) fn describe_crash(&self) -> Option<String> {
         let details = match &self.failure {
             ContainerFailure::Crash { exit, .. } => exit.as_deref().unwrap_or_default(),

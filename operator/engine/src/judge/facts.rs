@@ -253,7 +253,7 @@ impl PodFacts {
     /// When it stopped being Ready, if it has been and is not now. A kubelet dates the first
     /// `Ready=False` from the moment when it accepts the pod, so that is no loss.
     pub(crate) fn lost_readiness_at(&self) -> Option<Timestamp> {
-        self.ready_changed.filter(|_| !self.ready && self.ready_changed > self.started)
+        if !self.ready && self.ready_changed > self.started { self.ready_changed } else { None }
     }
 
     /// Its end, unless that only follows from its deletion.

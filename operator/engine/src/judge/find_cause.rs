@@ -51,7 +51,7 @@ pub fn find_cause(
     if !new_pods.is_empty() {
         let lacks_pods =
             i32::try_from(new_pods.len()).is_ok_and(|new| new < facts.desired_replicas);
-        return stopping.filter(|_| lacks_pods);
+        return if lacks_pods { stopping } else { None };
     }
 
     // Without a new pod, the old ones are all that could serve, as during `spec.paused`.
@@ -90,11 +90,12 @@ fn find_failing_container(
         for container in &pod.containers {
             let Some(failure) = failure_of(container, min_uptime, now) else { continue };
             let is_followed = followed.contains(&container.name);
+            let unready = if is_followed { None } else { pods::unready_followed(pod, followed) };
             causes.push(ContainerCause {
                 pod: pod.name.clone(),
                 container: container.name.clone(),
                 is_followed,
-                unready: pods::unready_followed(pod, followed).filter(|_| !is_followed).cloned(),
+                unready: unready.cloned(),
                 failure,
             });
         }

@@ -51,7 +51,7 @@ impl PodFacts {
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
                 || end.is_some()
                 || is_node_lost,
-            lost_node: node.filter(|_| is_node_lost).cloned(),
+            lost_node: if is_node_lost { node.cloned() } else { None },
             end,
             earlier_end: None,
             unschedulable: why_unschedulable(conditions),

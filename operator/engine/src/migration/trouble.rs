@@ -62,8 +62,11 @@ fn describe_disruption(pod: &PodFacts, object: &Pod) -> Option<String> {
     if let Some(node) = &pod.lost_node {
         return Some(format!("its node {node} has stopped reporting"));
     }
+    if !pod.disrupted {
+        return None;
+    }
 
-    let status = object.status.as_ref().filter(|_| pod.disrupted)?;
+    let status = object.status.as_ref()?;
     let mut conditions = status.conditions.iter().flatten();
     let disruption = conditions.find(|condition| condition.type_ == "DisruptionTarget");
     if disruption.is_none() && status.reason.as_deref() != Some("Evicted") {

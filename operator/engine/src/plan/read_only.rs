@@ -73,7 +73,7 @@ fn how_to_leave(target: &Target<'_>) -> Option<String> {
 /// Describes all that is left, with the command for the first of it.
 fn describe_leftovers(target: &Target<'_>, why: &str, findings: &mut Findings) -> Option<Message> {
     let stuck = left_stuck_pods(target, findings);
-    let rollout = left_rollout(target).filter(|_| stuck.is_none());
+    let rollout = if stuck.is_none() { left_rollout(target) } else { None };
     let leftovers: Vec<_> = [stuck, left_pause(target), rollout].into_iter().flatten().collect();
     let command = leftovers.first()?.command.clone();
     let causes: Vec<_> = leftovers.into_iter().map(|leftover| leftover.cause).collect();

@@ -464,9 +464,11 @@ impl<'a> SavedSettings<'a> {
             ParsedAnnotations::Followed { .. }
         );
         let earlier = self.own_copy();
-        let last_valid = earlier
-            .filter(|_| !is_valid)
-            .map(|earlier| earlier.last_valid.as_ref().unwrap_or(&earlier.settings).clone());
+        let last_valid = if !is_valid && let Some(earlier) = earlier {
+            Some(earlier.last_valid.as_ref().unwrap_or(&earlier.settings).clone())
+        } else {
+            None
+        };
         // Only the settings that the pod template still has need to be remembered.
         let had = earlier.iter().flat_map(|saved| saved.settings.keys().chain(&saved.removed));
         let removed = had.filter(|name| self.workload.pod_only_settings.contains_key(*name));

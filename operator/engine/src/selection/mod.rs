@@ -78,7 +78,10 @@ pub struct Pin {
 impl ListedVersion {
     /// For a fixed tag, `TAG@DIGEST` with the full digest, as it is written in the image reference.
     pub(crate) fn pinned_tag(&self) -> Option<String> {
-        let pin = self.pin.as_ref().filter(|_| has_digest(&self.tag))?;
+        if !has_digest(&self.tag) {
+            return None;
+        }
+        let pin = self.pin.as_ref()?;
         Some(with_digest(&self.tag, &pin.digest))
     }
 }
@@ -110,7 +113,7 @@ impl Versions {
         let mut items = Vec::new();
         for candidate in candidates {
             let tag = VersionId::from(candidate.tag.as_str());
-            let digest = digest_of(&tag).filter(|_| tag.is_digest());
+            let digest = if tag.is_digest() { digest_of(&tag) } else { None };
             let gate = candidate.known_gate();
             items.push(ListedVersion {
                 pin: digest.map(|digest| Pin { digest: digest.to_owned(), since: now }.into()),

@@ -1,6 +1,7 @@
 //! The annotation `approved` of a Release, with which a person lets a version start.
 //!
-//! It is not on the workload, where a chart or `kubectl rollout undo` could bring back an old value.
+//! It is not on the workload, where a chart or `kubectl rollout undo` could bring back an old
+//! value.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey, limits};
 use serde::{Deserialize, Serialize};

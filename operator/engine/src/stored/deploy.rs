@@ -157,7 +157,11 @@ impl DeployRequest {
 
     /// Whether `--force` overrides this block. It does not if the block came later.
     pub(crate) fn overrides(&self, block: &Block) -> bool {
-        let Some(acceptance) = self.acceptance().filter(|_| self.force) else { return false };
+        if !self.force {
+            return false;
+        }
+        let Some(acceptance) = self.acceptance() else { return false };
+
         // The time of a migration's block moves with each attempt, so its count decides.
         if block.ordinal == MIGRATION_ORDINAL && block.from.tag == acceptance.version {
             return Some(block.count) <= acceptance.failed_migrations;

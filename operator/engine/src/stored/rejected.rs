@@ -1,6 +1,7 @@
 //! The annotation `rejected` of a Release, which lists the versions that a person has refused.
 //!
-//! It is not on the workload, where a chart or `kubectl rollout undo` could bring back an old value.
+//! It is not on the workload, where a chart or `kubectl rollout undo` could bring back an old
+//! value.
 
 use belay_api::{AnnotationPrefix, Release, annotations::AnnotationKey};
 

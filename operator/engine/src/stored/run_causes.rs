@@ -135,7 +135,7 @@ impl Cause {
         };
 
         // The condition `Active` describes only the run that is still open.
-        let status = release.status.as_ref().filter(|_| run.end_time.is_none());
+        let status = if run.end_time.is_none() { release.status.as_ref() } else { None };
         let active = status.and_then(|status| find(&status.conditions, "Active"));
         let group = active.and_then(|active| active.message.strip_prefix(UPDATED_WITH));
         Self {

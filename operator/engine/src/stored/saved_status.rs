@@ -1,5 +1,5 @@
-//! The annotation `saved-status` of a Release or a Rollback: a copy of its status, which the restore
-//! of a backup drops.
+//! The annotation `saved-status` of a Release or a Rollback: a copy of its status, which the
+//! restore of a backup drops.
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 

@@ -57,7 +57,8 @@ pub struct WorkloadFacts {
     /// Its revision, if it is a Deployment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<Revision>,
-    /// Whether the manifest of its last `kubectl apply` had the annotation `held`, as an export does.
+    /// Whether the manifest of its last `kubectl apply` had the annotation `held`, as an export
+    /// does.
     #[serde(rename = "heldInFile", default, skip_serializing_if = "std::ops::Not::not")]
     pub has_held_in_file: bool,
     /// The managers that own its `release` annotation.

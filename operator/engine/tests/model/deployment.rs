@@ -304,7 +304,7 @@ impl World {
             let old = find(&|pod| !deployment.is_new(pod) && available > wanted);
             let any =
                 deployment.pods.iter().rposition(|pod| updated > wanted && deployment.is_new(pod));
-            old_unready.or(old).or(any).filter(|_| !deployment.paused || replicas > wanted)
+            if !deployment.paused || replicas > wanted { old_unready.or(old).or(any) } else { None }
         } else {
             None
         };

@@ -93,7 +93,7 @@ impl Group {
     /// Lets a member leave the group, or join it again.
     fn toggle_membership(&mut self, index: usize) {
         let joins = self.members[index].annotation("group").is_none();
-        let before = Some("migrate").filter(|_| joins && !self.jobs.template.is_empty());
+        let before = if joins && !self.jobs.template.is_empty() { Some("migrate") } else { None };
         self.members[index].annotate("group", joins.then_some("shop"));
         self.members[index].annotate("before", before);
     }

@@ -44,7 +44,8 @@ impl Jobs {
         let earlier =
             self.pods.first().map(|name| EarlierPod { name: name.clone(), since: at(START) });
         let is_read = job.as_ref().is_none_or(|job| job.state == JobState::New);
-        MigrationObjects { job, template, earlier_pod: earlier.filter(|_| is_read) }
+        let earlier_pod = if is_read { earlier } else { None };
+        MigrationObjects { job, template, earlier_pod }
     }
 
     pub(crate) fn write(&mut self, write: &JobWrite) -> Result<(), String> {

@@ -182,7 +182,11 @@ impl Sequence {
             Feature::Keda,
             Feature::LowLimit,
         ];
-        features.extend(optional.into_iter().filter(|_| rng.roll(3) == 0));
+        for feature in optional {
+            if rng.roll(3) == 0 {
+                features.insert(feature);
+            }
+        }
         if features.contains(&Feature::FixedTag) && rng.roll(4) == 0 {
             features.insert(Feature::RegistryDrops);
         }
@@ -198,7 +202,11 @@ impl Sequence {
                 Feature::LongBake,
                 Feature::StatefulSet,
             ];
-            features.extend(optional.into_iter().filter(|_| rng.roll(4) == 0));
+            for feature in optional {
+                if rng.roll(4) == 0 {
+                    features.insert(feature);
+                }
+            }
             if !features.contains(&Feature::FixedTag) {
                 approval = *rng.pick(&["all", "minor"]);
             }
@@ -559,7 +567,8 @@ impl Sequence {
             Feature::Hold => member.annotate("hold", Some(if flag { "1.0.0" } else { "true" })),
             Feature::Freeze => self.shop.is_frozen = true,
             Feature::Resume => {
-                let version = member.pushed.keys().nth_back(pick % 2).filter(|_| flag).cloned();
+                let version =
+                    if flag { member.pushed.keys().nth_back(pick % 2).cloned() } else { None };
                 self.shop.is_frozen = false;
                 self.shop.annotate("hold", None);
                 self.shop.resume(index, version.as_deref());
@@ -643,7 +652,8 @@ impl Sequence {
         self.shop.forget_shared_past();
         let keys = ["group", "before", "approval", "window", "min-age"];
         for key in keys {
-            let value = self.shop.members[0].annotation(key).filter(|_| joins).map(str::to_owned);
+            let value =
+                if joins { self.shop.members[0].annotation(key).map(str::to_owned) } else { None };
             self.shop.members[index].annotate(key, value.as_deref());
         }
     }

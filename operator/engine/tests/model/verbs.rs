@@ -71,7 +71,9 @@ impl World {
         self.next += 1;
         let rollback_name = format!("web-by-hand-{}", self.next);
         let force = self.rng.roll(3) == 0;
-        if let Some(to) = self.release(&name).filter(|_| self.next.is_multiple_of(4)) {
+        if self.next.is_multiple_of(4)
+            && let Some(to) = self.release(&name)
+        {
             let held = tag(to).to_owned();
             self.annotate("hold", Some(&held));
         }

@@ -416,7 +416,7 @@ impl World {
 
     /// The workload's group. A workload that has left Belay has none.
     pub(crate) fn group(&self) -> Option<&str> {
-        self.annotation("group").filter(|_| self.former_repo.is_none())
+        if self.former_repo.is_none() { self.annotation("group") } else { None }
     }
 
     /// A value that changes whenever one of the target's objects does.

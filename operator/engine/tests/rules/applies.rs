@@ -20,9 +20,9 @@ fn mark(case: &mut Case, version: &str, is_accepted: bool) {
     case.annotate(AnnotationKey::Piped, &piped.to_string());
 }
 
-/// Plays one step, such as `apply 1.0.0`. Four steps go through `belay`: `pipe` writes an image that
-/// `belay` has read, `keep` leaves the running one in place of the file's, and `pass` and `accept`
-/// write the file's.
+/// Plays one step, such as `apply 1.0.0`. Four steps go through `belay`: `pipe` writes an image
+/// that `belay` has read, `keep` leaves the running one in place of the file's, and `pass` and
+/// `accept` write the file's.
 fn play(case: &mut Case, (manager, applies): Writer, step: &str) {
     let (verb, argument) = step.split_once(' ').unwrap();
     match verb {

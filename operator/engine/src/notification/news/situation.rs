@@ -120,7 +120,10 @@ impl NotifiedTarget<'_> {
     /// The version that a rollout is replacing, if the available pods are its own. Unless it had
     /// become healthy, they may be those of a version before it.
     fn if_still_serving(&self, previous: Option<&str>) -> Option<String> {
-        self.if_available(previous).filter(|_| self.release_of(previous).is_some_and(is_healthy))
+        if !self.release_of(previous).is_some_and(is_healthy) {
+            return None;
+        }
+        self.if_available(previous)
     }
 
     /// Whether the pods of the version before this Release are still there, and do not fail.

@@ -87,7 +87,7 @@ pub(in crate::plan) fn save(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Option<Step> {
-    let active = target.active.filter(|_| rollout.state.is_some())?;
+    let (Some(active), Some(_)) = (target.active, &rollout.state) else { return None };
     let mut template = load(target)?;
     if template.changed_to.is_some() && target.workload.rollout.is_observed() {
         template = bake(target, rollout, template, findings);
@@ -122,7 +122,7 @@ fn bake(
     if !is_up {
         // The pods that start after zero replicas have interrupted nothing.
         let is_starting = template.serving_since.is_none() && target.failing_pod().is_none();
-        let served = template.served.filter(|_| is_starting);
+        let served = if is_starting { template.served } else { None };
         return HealthyTemplate { serving_since: None, served, ..template };
     }
     if !facts.is_settled() {
@@ -184,8 +184,10 @@ pub(in crate::plan) fn without_undone_change<'m>(
     message: &'m str,
     noted: Option<&str>,
 ) -> &'m str {
-    let undone = noted.filter(|_| describe_change(target).is_none());
-    match undone.and_then(|change| message.split_once(change)) {
+    if describe_change(target).is_some() {
+        return message;
+    }
+    match noted.and_then(|change| message.split_once(change)) {
         Some((failure, _)) => failure.trim_end_matches([';', ':', ' ']),
         None => message,
     }

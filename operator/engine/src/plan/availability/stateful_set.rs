@@ -57,8 +57,11 @@ fn run_start(target: &Target<'_>) -> Timestamp {
 
 /// Belay deletes pods only to finish a rollout that it has started itself.
 fn delete_stuck_pod(target: &Target<'_>, rollout: &Rollout) -> Option<Step> {
-    let active =
-        target.active.filter(|_| matches!(rollout.state, Some(RolloutState::Rolling { .. })))?;
+    if !matches!(rollout.state, Some(RolloutState::Rolling { .. })) {
+        return None;
+    }
+
+    let active = target.active?;
     let is_applied_by_belay = !is_written_by_other(active)
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
 

@@ -28,7 +28,8 @@ pub(super) fn check(
     rollout: &Rollout,
     findings: &mut Findings,
 ) -> Option<&'static str> {
-    report(target, rollout, findings).filter(|_| !target.settings.is_manual)
+    let description = report(target, rollout, findings);
+    if target.settings.is_manual { None } else { description }
 }
 
 /// Shows such a rollout in the status, and describes it for as long as it may still succeed.

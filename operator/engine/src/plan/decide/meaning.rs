@@ -103,9 +103,9 @@ fn interpret_image<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
         return Some(Meaning::Accident { change, is_certain: false });
     }
 
-    // A server-side apply counts as a person's edit, with two exceptions. An accepted image stops no
-    // updates. And a manifest that names the bare tag, which is the fixed tag without a digest, says
-    // nothing about which digest anybody wants.
+    // A server-side apply counts as a person's edit, with two exceptions. An accepted image stops
+    // no updates. And a manifest that names the bare tag, which is the fixed tag without a digest,
+    // says nothing about which digest anybody wants.
     let is_tool = |owner: &FieldOwner| {
         target.is_tool(owner) || (owner.is_kubectl_apply() && (is_wanted || target.runs_bare_tag()))
     };
@@ -136,8 +136,8 @@ fn accidental_apply(target: &Target<'_>, owner: &FieldOwner) -> Option<Method> {
 }
 
 /// Whether the live version is the one that the file had in the last pipe, the one that kubectl
-/// deployed last, or the one that Belay's first update replaced. The last two differ if another tool
-/// has updated the workload before Belay.
+/// deployed last, or the one that Belay's first update replaced. The last two differ if another
+/// tool has updated the workload before Belay.
 ///
 /// A person who edits the file back to one of these versions looks the same, so Belay undoes that
 /// edit too.

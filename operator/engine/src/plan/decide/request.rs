@@ -28,7 +28,7 @@ pub(super) fn answer<'a>(
     let Some(mut selection) = select::run_with_request(target, findings) else {
         // The source may answer in time. If it has answered, the stall says what is wrong.
         let has_answered = target.observed.source.value().is_some();
-        if let Some(stall) = target.stored_conditions.stall.filter(|_| has_answered) {
+        if has_answered && let Some(stall) = target.stored_conditions.stall {
             return decide_to_write(deploy::refuse(target, request, Refusal::other(stall.message)));
         }
         findings.is_due_or_wake(select::end_of_patience(request), target.now);

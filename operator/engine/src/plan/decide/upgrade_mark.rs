@@ -128,9 +128,9 @@ fn end_block_of_undone_upgrade(target: &Target<'_>) -> Option<Step> {
     is_from_upgrade.then(|| write_block(kept, &Block { until: Some(target.now), ..block.clone() }))
 }
 
-/// The Release on which the post-renderer has started a new workload, in place of the chart's or the
-/// file's image. Belay applies it all the same, because the guard protects only an image that Belay
-/// has written. No pod restarts.
+/// The Release on which the post-renderer has started a new workload, in place of the chart's or
+/// the file's image. Belay applies it all the same, because the guard protects only an image that
+/// Belay has written. No pod restarts.
 pub(super) fn release_to_take_ownership_of<'a>(target: &Target<'a>) -> Option<&'a Release> {
     let active = target.active?;
 

@@ -165,7 +165,23 @@ impl Member {
                 stored.target.as_mut()?.sightings = Some(value.clone());
             }
             Step::ShareSelector { .. } => stored.workload.selector_to_share = None,
-            _ => return None,
+            // These record details that do not change which version starts.
+            Step::SaveStatus { .. }
+            | Step::Annotate { kind: RecordKind::Rollback, .. }
+            | Step::DeleteFailureLog { .. }
+            // The rehearsal has no pipelines, policies, analyses, pauses, Jobs or pods.
+            | Step::MarkActive { .. }
+            | Step::PolicyStatus { .. }
+            | Step::CreateAnalysisRun(_)
+            | Step::ClaimPause(_)
+            | Step::DropPause { .. }
+            | Step::RemovePause { .. }
+            | Step::WriteJob(_)
+            | Step::DeletePod { .. }
+            // Belay deletes only the objects that no plan needs any more.
+            | Step::DeleteRelease { .. }
+            | Step::DeleteRollback { .. }
+            | Step::DeleteTarget { .. } => return None,
         }
         Some(())
     }
@@ -243,7 +259,12 @@ impl Member {
                     observed.automation.migration.answer.replace((query.clone(), not_read(now)));
                 old.filter(|(asked, _)| asked == query).map(|(_, old)| old.read_time())
             }
-            _ => return false,
+            // The rehearsal sends a dry run to the member that it is for.
+            Lookup::DryRun { .. }
+            // No stored object has the answers to these.
+            | Lookup::Templates(_)
+            | Lookup::Deployment(_)
+            | Lookup::FailureLog(_) => return false,
         };
         earlier != Some(now)
     }

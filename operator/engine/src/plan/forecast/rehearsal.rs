@@ -343,7 +343,11 @@ impl<'a> Rehearsal<'a> {
 /// The version whose migration the plan is about to begin, or waits for.
 fn migrates_to(plan: &Plan) -> Option<&str> {
     // A plan with a step may only repeat the stored candidates.
-    let status = plan.status.as_ref().filter(|_| plan.step.is_none())?;
+    if plan.step.is_some() {
+        return None;
+    }
+
+    let status = plan.status.as_ref()?;
     let mut candidates = status.candidates.iter();
     let migrating =
         candidates.find(|candidate| candidate.known_gate() == Some(Gate::WaitingForMigration))?;

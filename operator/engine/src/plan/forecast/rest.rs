@@ -11,7 +11,7 @@ use super::{
 use crate::{
     history::last_activation,
     plan::{group, target_view::Target},
-    stored::deploy::DeployRequest,
+    stored::{blocked::Block, deploy::DeployRequest},
 };
 
 impl Rehearsal<'_> {
@@ -95,8 +95,10 @@ impl Rehearsal<'_> {
     }
 
     fn refusal_of_request(&self) -> Option<String> {
-        let mut members = self.members.iter().filter(|_| self.change.is_deploy());
-        members.find_map(|member| {
+        if !self.change.is_deploy() {
+            return None;
+        }
+        self.members.iter().find_map(|member| {
             let request =
                 DeployRequest::from_workload(&member.stored.workload, &self.stored.prefix)?;
             Some(request.refusal()?.to_string())
@@ -106,11 +108,13 @@ impl Rehearsal<'_> {
 
 fn is_blocked_for_good(target: &Target<'_>, version: &str) -> bool {
     let rank = target.rank_of_tag(version);
-    let own = target.blocks().map(|(_, block)| block);
-    let mut blocks =
-        own.filter(|_| target.unused_allow() != Some(version)).chain(group::blocks(target));
-    target.is_rejected(version)
-        || blocks.any(|block| block.until.is_none() && target.covers(block, version, &rank))
+    let is_for_good = |block: &Block| block.until.is_none() && target.covers(block, version, &rank);
+    if target.is_rejected(version) || group::blocks(target).any(is_for_good) {
+        return true;
+    }
+
+    let is_allowed = target.unused_allow() == Some(version);
+    !is_allowed && target.blocks().any(|(_, block)| is_for_good(block))
 }
 
 /// A version that the operator lists as an update, and the rehearsal does not. Without its date, a

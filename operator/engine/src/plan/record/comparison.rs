@@ -101,7 +101,9 @@ fn crashes_beside_old_pods(
     let Some(crash_loop) = pods::find_crash_loop(observed, run.limits) else { return false };
 
     let old_pods_serve = sample_old_pods(observed, run.limits.applied_at).serves();
-    if let Some(note) = reported.filter(|_| target.is_pod_cause_stored()) {
+    if let Some(note) = reported
+        && target.is_pod_cause_stored()
+    {
         // Only the number of restarts can have changed, which is not worth a write.
         findings.note(Note::CrashLoop, note.message);
     } else if old_pods_serve || reported.is_some() {

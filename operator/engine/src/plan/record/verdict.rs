@@ -21,8 +21,8 @@ use super::{
 use crate::{
     history::{condition, is_healthy, open_activation, reason, tag},
     judge::{
-        ContainerCause, PodCause, RolloutFailure, RolloutLimits, RolloutState, Trouble,
-        TroubleKind, judge, pods::old_pods_remain,
+        ContainerCause, RolloutFailure, RolloutLimits, RolloutState, Trouble, TroubleKind, judge,
+        pods::old_pods_remain,
     },
     plan::{
         Rollout, Step,
@@ -148,13 +148,16 @@ fn report_state(
     }
 }
 
-/// Describes a rollout's problem without the number of restarts, so that a crash loop does not write
-/// the status again and again.
+/// Describes a rollout's problem without the number of restarts, so that a crash loop does not
+/// write the status again and again.
 fn describe(trouble: &Trouble, target: &Target<'_>) -> String {
-    let cause = target.pod_cause().filter(|_| trouble.kind == TroubleKind::Crash);
-    let crash =
-        cause.as_ref().and_then(PodCause::container).and_then(ContainerCause::describe_crash);
-    crash.unwrap_or_else(|| trouble.message.clone())
+    if trouble.kind == TroubleKind::Crash
+        && let Some(cause) = target.pod_cause()
+        && let Some(crash) = cause.container().and_then(ContainerCause::describe_crash)
+    {
+        return crash;
+    }
+    trouble.message.clone()
 }
 
 /// The pod problem that an earlier reconcile stored. It is kept while the pods are unknown, as they

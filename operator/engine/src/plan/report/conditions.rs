@@ -172,9 +172,13 @@ fn keep_transition_times(conditions: &mut [Condition], stored: &TargetStatus, no
 
     // The deadline of a rollout that Belay did not begin counts from these transition times. They
     // start anew with such a rollout, because `Progressing` may have been true for another reason.
-    let began = find(&stored.conditions, "Progressing")
-        .filter(|_| has_foreign_rollout(stored))
-        .map_or(now, |progressing| progressing.last_transition_time.0);
+    let began = if has_foreign_rollout(stored)
+        && let Some(progressing) = find(&stored.conditions, "Progressing")
+    {
+        progressing.last_transition_time.0
+    } else {
+        now
+    };
     for condition in conditions {
         if ["Progressing", Note::ForeignRollout.as_str()].contains(&condition.type_.as_str()) {
             condition.last_transition_time = Time(began);
@@ -240,7 +244,8 @@ pub(super) fn assess_health(
         target.why_read_only().unwrap_or_else(|| "Belay does not change the workload".to_owned())
     });
     let is_stuck = matches!(conclusions.stall, Some((Stall::ForeignRolloutStuck, _)));
-    let change = describe_change(target).filter(|_| is_in_doubt(target, rollout) || is_stuck);
+    let change =
+        if is_stuck || is_in_doubt(target, rollout) { describe_change(target) } else { None };
     TargetHealth { ready, held, change, why_observed }
 }
 

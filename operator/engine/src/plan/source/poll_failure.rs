@@ -152,7 +152,8 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     Some(PollFailure { message, stall, stalls_at })
 }
 
-/// When the source was last read, as text. After a restart, only the stored note still has that time.
+/// When the source was last read, as text. After a restart, only the stored note still has that
+/// time.
 fn last_read(target: &Target<'_>) -> Option<String> {
     if let Some(read) = target.observed.source_read {
         return Some(read.strftime("%FT%TZ").to_string());

@@ -43,10 +43,10 @@ impl<'a> Target<'a> {
         // A release on GitHub can follow one with fewer numbers, so a lost number kept none away.
         let chosen = self.choice_of(tag(self.active?))?;
         let has_lost_number = chosen.counts_as.as_ref()?.shorter_tag.is_some();
-        chosen
-            .miscounted_as
-            .as_ref()
-            .filter(|_| !has_lost_number || self.settings.repo.is_registry())
+        if has_lost_number && !self.settings.repo.is_registry() {
+            return None;
+        }
+        chosen.miscounted_as.as_ref()
     }
 
     /// Whether a person has chosen the running version although the present hold was in place.

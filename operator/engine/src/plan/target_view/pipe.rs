@@ -93,7 +93,8 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Whether the active Release's run began with an image that `belay` had taken from the cluster.
+    /// Whether the active Release's run began with an image that `belay` had taken from the
+    /// cluster.
     pub(crate) fn is_begun_by_pipe(&self) -> bool {
         let Some(active) = self.active else { return false };
         open_activation(active).is_some_and(|run| Cause::from_run(active, run).is_piped)

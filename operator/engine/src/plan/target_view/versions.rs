@@ -51,7 +51,10 @@ impl<'a> Target<'a> {
     /// How often to check that the registry still has an image. In the mode `manual`, a target at
     /// rest sends no requests.
     pub(crate) fn image_recheck_interval(&self) -> Option<Duration> {
-        self.operator.timings.image_recheck_interval.filter(|_| !self.settings.is_manual)
+        if self.settings.is_manual {
+            return None;
+        }
+        self.operator.timings.image_recheck_interval
     }
 
     /// The version that the fixed tag points to, with its digest.

@@ -135,7 +135,9 @@ fn the_synced_revision_decides_the_outcome(
     else {
         panic!()
     };
-    request.journal = done.journal.filter(|_| stage != Sent).or(request.journal);
+    if stage != Sent {
+        request.journal = done.journal.or(request.journal);
+    }
     request.withdraw = stage == Withdrawing;
     let mut now = application(
         &json!({ "source": source(revision), "syncPolicy": { "automated": { "enabled": is_automatic } } }),

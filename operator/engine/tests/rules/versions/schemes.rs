@@ -79,7 +79,7 @@ fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
             is_listed || wants.tags.contains(version.tag.as_str()) || version.tag == latest.tag
         };
         let read = |version: &ListedVersion| ListedVersion {
-            commit: version.commit.clone().filter(|_| wants.needs_commits),
+            commit: if wants.needs_commits { version.commit.clone() } else { None },
             ..version.clone()
         };
         case.github().items = source.iter().filter(is_read).map(read).collect();
