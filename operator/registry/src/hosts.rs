@@ -281,8 +281,8 @@ impl HostPolicy {
         if allows_http { "http" } else { "https" }
     }
 
-    /// Returns the base URL of the registry `HOST[:PORT]`, if the policy allows it. `kind` is
-    /// only for the error: the URL must be allowed as a registry's, whatever it is needed for.
+    /// Returns the base URL of the registry `HOST[:PORT]`, if the policy allows it. `kind` is only
+    /// for the error: the URL must be allowed as a registry's, whatever it is needed for.
     pub(crate) fn base_url(&self, registry: &str, kind: RequestKind) -> Result<Url, RegistryError> {
         let not_allowed =
             |refusal| RegistryError::NotAllowed { host: registry.to_owned(), kind, refusal };

@@ -1,7 +1,7 @@
 //! Builds the requests for the `github` and `argocd` drivers, and interprets their servers'
 //! responses.
 //!
-//! A driver only reads until it is given a [`Journal`]. Its first answer proposes one, which the
+//! A driver only reads until it is given a `Journal`. Its first answer proposes one, which the
 //! plan stores on the Rollback. Every change is therefore recorded before it is made.
 
 mod answer;

@@ -11,9 +11,9 @@ mod view;
 
 use std::sync::Arc;
 
-use derived::Derived;
 use serde::{Deserialize, Serialize};
 
+use self::derived::Derived;
 pub use self::{fingerprint::Fingerprint, peer::Peer};
 pub(crate) use self::{peer::MemberSummary, view::GroupView};
 use crate::settings::Settings;

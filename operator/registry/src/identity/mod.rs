@@ -20,10 +20,9 @@ use std::{
 use belay_clock::{after, between};
 use belay_engine::support::backoff;
 use jiff::Timestamp;
-use token::Token;
 
 pub use self::cloud::{Cloud, CloudIdentity};
-use self::{client::TokenClient, error::TokenError};
+use self::{client::TokenClient, error::TokenError, token::Token};
 use super::{Image, PullCredential, RegistrySettings, error::OperatorCredentialError};
 use crate::support::egress::SetupError;
 

@@ -22,14 +22,17 @@ mod upgrade_mark;
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use decision::{Rule, decide_to_write};
-
 pub(super) use self::{
     advance::{Cleared, check_concurrency},
     decision::{Decision, Reapply},
     select::preview,
 };
-use self::{baseline::ImageChanges, changed_image::ChangeOutcome, meaning::Meaning};
+use self::{
+    baseline::ImageChanges,
+    changed_image::ChangeOutcome,
+    decision::{Rule, decide_to_write},
+    meaning::Meaning,
+};
 use super::{
     Rollout,
     findings::{Findings, Stall, gitops_message},
