@@ -10,6 +10,8 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::stored::template_change;
+
 pub fn has_note(conditions: &[Condition], note: Note) -> bool {
     find_true(conditions, note.as_str()).is_some()
 }
@@ -23,15 +25,7 @@ pub fn template_change(conditions: &[Condition]) -> Option<&str> {
 
     // A stored failure may lack the note, and have the sentence only in its message.
     let summary = find(conditions, "Ready").or_else(|| find(conditions, "Succeeded"))?;
-    template_change_in(&summary.message)
-}
-
-/// The part of a message which says that the pod template has changed, in either stored wording.
-pub(crate) fn template_change_in(message: &str) -> Option<&str> {
-    let start = message
-        .find("the pod template has changed since")
-        .or_else(|| message.find("Helm has changed the pod template since"))?;
-    message.get(start..)?.split(';').next()
+    template_change::find_in(&summary.message)
 }
 
 /// Whether a target is stalled because RBAC has refused the operator's update.

@@ -61,6 +61,19 @@ pub fn began(release: &Release, run: &Activation) -> Began {
     Cause::from_run(release, run).began
 }
 
+/// The field manager whose write began the run. A Rollback's principal is no such manager, whatever
+/// it is called. If Helm wrote an image that a person wanted, the run does not name its manager.
+pub fn written_by<'r>(release: &Release, run: &'r Activation) -> Option<&'r str> {
+    let initiator = run.initiator.as_deref()?;
+    match began(release, run) {
+        Began::Other => Some(initiator),
+        Began::Accepted | Began::AcceptedRepository | Began::Undone => {
+            is_kubectl(initiator).then_some(initiator)
+        }
+        Began::Update | Began::FirstPin | Began::Restore | Began::Repair | Began::Rollback => None,
+    }
+}
+
 /// Whether Helm wrote the image with which the run began.
 pub fn is_begun_by_helm(release: &Release, run: &Activation) -> bool {
     match began(release, run) {

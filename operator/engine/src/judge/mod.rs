@@ -163,12 +163,14 @@ pub struct RolloutFailure {
     /// Whether the image or the environment kept the containers from starting, if `reason` does not
     /// say.
     pub not_started: Option<ContainersStartedReason>,
+    /// Whether `message` already quotes the kubelet on the last pod that has ended.
+    quotes_ended_pod: bool,
 }
 
 impl RolloutFailure {
     /// A failure whose `reason` already says whether the image or the environment is at fault.
     pub fn new(reason: HealthyReason, message: String) -> Self {
-        Self { reason, message, not_started: None }
+        Self { reason, message, not_started: None, quotes_ended_pod: false }
     }
 }
 

@@ -54,7 +54,10 @@ pub(super) fn find_ending_pods(pods: &[PodFacts], limits: &RolloutLimits) -> Opt
     }
 
     let message = format!("its pods keep ending; {}", describe_last_end(pods, limits)?);
-    let failure = RolloutFailure::new(HealthyReason::CrashLoopBackOff, message);
+    let failure = RolloutFailure {
+        quotes_ended_pod: true,
+        ..RolloutFailure::new(HealthyReason::CrashLoopBackOff, message)
+    };
     Some(EarlyFailure { due: time::after(limits.applied_at, limits.early_failure_after), failure })
 }
 
@@ -110,7 +113,7 @@ fn container_failure(
         _ => None,
     };
     let message = describe_followed_first(pods, pod, container, &limits.followed_containers)?;
-    Some(RolloutFailure { reason, message, not_started })
+    Some(RolloutFailure { reason, message, not_started, quotes_ended_pod: false })
 }
 
 /// When a container's problem will have lasted long enough. The time that its pod spent waiting for

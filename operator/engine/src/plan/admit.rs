@@ -25,11 +25,9 @@ use crate::{
     annotations::{Adopt, COPIES_LOST, target_name},
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
+    stored::older_messages,
     support::{message::Message, time},
 };
-
-/// Part of a stored stall that refuses containers from several image repositories.
-const ONE_REPOSITORY: &str = "the containers must be of one image repository";
 
 /// Continues with the target, or breaks with the finished plan if the other stages must not run.
 pub(super) fn admit<'a>(
@@ -233,13 +231,13 @@ impl Admission<'_> {
 fn opt_in_message(target: &Target<'_>) -> Option<Message> {
     let (_, message) = target.stored_conditions.stalled_by(&[Stall::InvalidConfig])?;
     let was_refused = target.stored_conditions.note(Note::OptInNeeded).is_some()
-        || message.contains(ONE_REPOSITORY);
+        || older_messages::refuses_several_repositories(message);
     if !was_refused || target.has_one_image() || target.settings.hold.is_some() {
         return None;
     }
 
     Some(Message::with_advice(
-        format!("before Belay's upgrade this was refused ({ONE_REPOSITORY})"),
+        "before Belay's upgrade this was refused (the containers must be of one image repository)",
         "to update all of them now, hold the target and then resume it",
     ))
 }

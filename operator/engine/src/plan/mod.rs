@@ -45,7 +45,6 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::annotations::Mode;
 use jiff::Timestamp;
 
-pub(crate) use self::availability::healthy_template::with_described_change;
 pub use self::{
     admit::unfollow,
     backup::{drop_saved_status, refuse_saved_status},

@@ -1,4 +1,4 @@
-//! What Belay stores in annotations.
+//! What Belay stores in annotations, and how it reads them.
 //!
 //! Each annotation with a format of its own has a module of its name, with its type and its parser.
 //! Only that parser knows the annotation's older shapes, and it returns today's type. When Belay
@@ -6,6 +6,9 @@
 //!
 //! These annotations outlive the program that wrote them, so a field may be added, but never
 //! renamed. Each format has a sample in `tests/compatibility`.
+//!
+//! The few messages in a status that Belay must read again have their parsers here too:
+//! `source_last_read`, `template_change` and `older_messages`.
 
 use belay_api::annotations::AnnotationKey;
 
@@ -63,12 +66,15 @@ pub mod held;
 pub mod held_by;
 pub mod hold_log;
 pub mod journal;
+pub(crate) mod older_messages;
 pub mod outage_log;
 pub mod pause_owner;
 pub mod rejected;
 pub mod run_causes;
 pub mod saved_status;
 pub mod sightings;
+pub(crate) mod source_last_read;
+pub(crate) mod template_change;
 
 // The post-renderer reads these too, and it does not use the engine.
 pub use belay_workload::stored::{chosen, helm_upgrade, migration, piped};

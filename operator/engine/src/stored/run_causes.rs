@@ -2,8 +2,8 @@
 //!
 //! A run (an `Activation` in the status) also has an `initiator` and a `message`. Those are written
 //! for people and contain names that anybody can choose, so the cause is derived from them only for
-//! a run that has none stored, such as a pipeline's. If somebody else has written the image,
-//! `initiator` is that field manager's name, and the rules about such writes do read it.
+//! a run that has none stored: one of an earlier version, or a pipeline's. If the cause says that
+//! somebody else has written the image, `initiator` is that field manager's name.
 
 use std::collections::BTreeMap;
 
@@ -134,14 +134,19 @@ impl Cause {
             _ => Began::Other,
         };
 
-        // The condition `Active` describes only the run that is still open.
-        let status = if run.end_time.is_none() { release.status.as_ref() } else { None };
-        let active = status.and_then(|status| find(&status.conditions, "Active"));
-        let group = active.and_then(|active| active.message.strip_prefix(UPDATED_WITH));
         Self {
-            group: group.map(str::to_owned),
+            group: group_in_message(release, run).map(str::to_owned),
             changed_by: run.changed_by().map(str::to_owned),
             ..Self::new(began)
         }
     }
+}
+
+/// The group that the condition `Active` names, which describes only the run that is still open.
+fn group_in_message<'r>(release: &'r Release, run: &Activation) -> Option<&'r str> {
+    if run.end_time.is_some() {
+        return None;
+    }
+    let active = find(&release.status.as_ref()?.conditions, "Active")?;
+    active.message.strip_prefix(UPDATED_WITH)
 }

@@ -4,7 +4,7 @@ use std::{mem::take, sync::Arc};
 
 use belay_api::{Release, rollback::InitiatorType, target::Gate};
 use belay_engine::{
-    history::activations,
+    history::{activations, written_by},
     observed::Fact,
     stored::run_causes::{Began, Cause},
 };
@@ -52,6 +52,33 @@ fn a_rollback_is_no_repair_whatever_its_principal_is_called() {
     "repair".clone_into(&mut rollback.initiated_by.principal);
     case.work(HOUR);
     assert_eq!(causes(&mut case, "v1.0.0").pop(), Some((Began::Rollback, None)));
+}
+
+#[test]
+fn a_rollback_is_no_write_of_helm_whatever_its_principal_is_called() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    let rollback = case.request_rollback("back", "", InitiatorType::User);
+    "helm".clone_into(&mut rollback.initiated_by.principal);
+    case.work(HOUR);
+
+    let release = case.release_mut("v1.0.0");
+    let run = activations(release).last().unwrap();
+    assert_eq!((run.initiator.as_deref(), written_by(release, run)), (Some("helm"), None));
+}
+
+#[test]
+fn a_run_without_a_stored_cause_has_the_group_of_its_message_while_it_is_open() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    let release = case.release_mut("v1.1.0");
+    release.metadata.annotations = None;
+    let mut conditions = release.status.as_mut().unwrap().conditions.iter_mut();
+    let active = conditions.find(|condition| condition.type_ == "Active").unwrap();
+    "updated with the group shop".clone_into(&mut active.message);
+
+    let mut run = activations(release).last().unwrap().clone();
+    assert_eq!(Cause::from_run(release, &run).group.as_deref(), Some("shop"));
+    run.end_time = Some(run.start_time.clone());
+    assert_eq!(Cause::from_run(release, &run).group, None);
 }
 
 /// Saves all statuses, and then drops them as a restore does.

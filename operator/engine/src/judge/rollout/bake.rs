@@ -213,6 +213,7 @@ impl Judge<'_> {
                 reason: disruption.reason,
                 message: format!("{summary}; {}", disruption.cause),
                 not_started: Some(ContainersStartedReason::EnvironmentNotReady),
+                quotes_ended_pod: false,
             };
         }
 

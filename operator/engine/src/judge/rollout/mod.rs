@@ -55,9 +55,9 @@ pub fn judge(
 
     // A pod that was lost often knows more than the one that has just replaced it.
     if let RolloutState::Failed(failure) = &mut judgement.state
+        && !failure.quotes_ended_pod
         && let Some(end) = pods::describe_last_end(judge.known_pods(), limits)
             .or_else(|| lost::describe_lost_node(judge.known_pods()))
-        && !failure.message.contains(&end)
     {
         failure.message = format!("{}; {end}", failure.message);
     }
@@ -237,6 +237,7 @@ impl Judge<'_> {
             reason: HealthyReason::DeadlineExceeded,
             message: format!("no progress for {}: {cause}", self.limits.deadline),
             not_started: never_started.then_some(ContainersStartedReason::EnvironmentNotReady),
+            quotes_ended_pod: false,
         }
     }
 

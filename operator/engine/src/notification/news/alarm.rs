@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::{NotifiedTarget, clip_cause, target::running_tag};
 use crate::{
     history::{DURING_FOREIGN_ROLLOUT, has_outage_without_note, is_healthy, tag},
-    notes::template_change,
+    notes,
     notification::{Event, EventKind},
-    plan::with_described_change,
+    stored::template_change,
 };
 
 impl NotifiedTarget<'_> {
@@ -51,9 +51,9 @@ impl NotifiedTarget<'_> {
 
         let event = Event {
             reason: MinimumReplicasUnavailable.as_str().to_owned(),
-            cause: clip_cause(&with_described_change(
+            cause: clip_cause(&template_change::append(
                 &failure,
-                template_change(&status.conditions),
+                notes::template_change(&status.conditions),
             )),
             ..self.event_about_pods(EventKind::Unavailable, note, status)
         };

@@ -153,13 +153,14 @@ impl NotifiedTarget<'_> {
         // A Release that never ran has failed its migration, and the condition has the error.
         let Some(last) = last_activation(release) else { return clip_cause(&block.message) };
 
+        let manager = changed_by(release, last);
         match (block.reason.parse().ok()?, excuse(release)) {
             (BlockedReason::RolledBackByHelm, _) => {
-                let tool = last.changed_by().filter(|manager| !is_helm(manager));
+                let tool = manager.as_deref().filter(|manager| !is_helm(manager));
                 self.describe_put_back(tool.unwrap_or("Helm"), release)
             }
             (BlockedReason::RolledBackByPerson, _) => {
-                self.describe_put_back(last.changed_by().unwrap_or("a person"), release)
+                self.describe_put_back(manager.as_deref().unwrap_or("a person"), release)
             }
             (BlockedReason::BlockedTemporarily, Some(excuse)) => clip_cause(&excuse.message),
             _ => failure(release).and_then(clip_cause).or_else(|| self.reason_for_leaving(release)),

@@ -5,23 +5,21 @@
 //! only the image and block the version, so a policy first leaves people an hour to undo the
 //! change.
 
-use belay_api::{Release, Signature, annotations::AnnotationKey, conditions::AVAILABLE, limits};
+use belay_api::{Release, Signature, annotations::AnnotationKey, conditions::AVAILABLE};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     history::{condition, is_healthy, is_proven, is_unavailable, open_activation, tag},
     judge::RolloutState,
-    notes::template_change,
+    notes,
     plan::{
         PodHealth, Rollout, Step, common::objects::annotate_release, findings::Findings,
         target_view::Target,
     },
-    stored::healthy_template::HealthyTemplate,
+    stored::{healthy_template::HealthyTemplate, template_change},
     support::time,
 };
 
-/// How much of a failure's message stays before the change, so that a notification has both.
-const MAX_FAILURE: usize = 300;
 /// This outlasts Helm's usual timeouts, so that a policy does not race `--atomic`.
 const POLICY_WAIT: SignedDuration = SignedDuration::from_hours(1);
 
@@ -156,26 +154,17 @@ pub(in crate::plan) fn describe_change(target: &Target<'_>) -> Option<String> {
     }
 
     let active = target.active?;
-    let event = if is_proven(active) { "was last healthy" } else { "began to roll out" };
-    Some(format!("the pod template has changed since {} {event}", tag(active)))
+    Some(template_change::clause(tag(active), is_proven(active)))
 }
 
 /// A message about failing pods, followed by the change of the template if there is one.
 pub(in crate::plan) fn with_change(target: &Target<'_>, failure: &str) -> String {
-    with_described_change(failure, describe_change(target).as_deref())
-}
-
-/// The same for a change that has been described already.
-pub(crate) fn with_described_change(failure: &str, change: Option<&str>) -> String {
-    match change {
-        Some(change) => format!("{}; {change}", limits::clip(failure, MAX_FAILURE)),
-        None => failure.to_owned(),
-    }
+    template_change::append(failure, describe_change(target).as_deref())
 }
 
 /// The change of the template that a Release's verdict has named.
 pub(in crate::plan) fn noted_change(release: &Release) -> Option<&str> {
-    template_change(&release.status.as_ref()?.conditions)
+    notes::template_change(&release.status.as_ref()?.conditions)
 }
 
 /// A stored message about a failure, without the `noted` change of the template if that is over.
@@ -184,11 +173,10 @@ pub(in crate::plan) fn without_undone_change<'m>(
     message: &'m str,
     noted: Option<&str>,
 ) -> &'m str {
-    if describe_change(target).is_some() {
-        return message;
-    }
-    match noted.and_then(|change| message.split_once(change)) {
-        Some((failure, _)) => failure.trim_end_matches([';', ':', ' ']),
-        None => message,
+    match noted {
+        Some(change) if describe_change(target).is_none() => {
+            template_change::remove(message, change)
+        }
+        _ => message,
     }
 }

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use crate::{
     history::{
         activations, condition, is_same, last_activation, name, open_activation, previous_release,
-        reason, verdict,
+        reason, verdict, written_by,
     },
     observed::FieldOwner,
     plan::target_view::{Replaced, SinceLastPipe, Target, UNKNOWN_MANAGER},
@@ -281,18 +281,18 @@ fn repeats_a_persons_choice(target: &Target<'_>, replaced: &Replaced<'_>) -> boo
 
     // The person's write has begun a run of the Release that is active now. The bare tag is never
     // such a choice, because it names no digest.
-    let mut runs = target.active.into_iter().flat_map(activations);
+    let Some(active) = target.active else { return false };
     !is_tool
         && !target.runs_bare_tag()
-        && runs.any(|run| {
-            run.start_time.0 >= replaced.ended && run.initiator.as_ref() == Some(&manager)
+        && activations(active).iter().any(|run| {
+            run.start_time.0 >= replaced.ended && written_by(active, run) == Some(manager.as_str())
         })
 }
 
 /// Whether every run of a Release was begun by Helm, and replaced before it had a verdict.
 fn is_untried_choice(target: &Target<'_>, release: &Release) -> bool {
     activations(release).iter().all(|run| {
-        let is_by_helm = run.initiator.as_deref().is_some_and(is_helm)
+        let is_by_helm = written_by(release, run).is_some_and(is_helm)
             || target.history.began(release, run) == Began::Accepted;
         is_by_helm && verdict(run) == Some(Verdict::Superseded)
     })

@@ -13,7 +13,7 @@ use std::cmp::Ordering;
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, TargetName,
     annotations::AnnotationKey::{self, DeploymentStartTime},
-    conditions::{self, ConditionStatus, find, find_true},
+    conditions::{self, ConditionStatus, find_true},
     rollback::Driver,
     target::Note,
 };
@@ -32,6 +32,7 @@ use crate::{
     },
     observed::PipelineFacts,
     settings::Settings,
+    stored::older_messages,
     support::time::whole_second,
 };
 
@@ -54,13 +55,10 @@ pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
 
 /// Whether the operator with this prefix has read the annotations of a pipeline's Release.
 fn was_read_with(conditions: &[Condition], prefix: &AnnotationPrefix) -> bool {
-    if let Some(note) = find_true(conditions, Note::AnnotationPrefix.as_str()) {
-        return note.message == prefix.as_str();
+    match find_true(conditions, Note::AnnotationPrefix.as_str()) {
+        Some(note) => note.message == prefix.as_str(),
+        None => older_messages::was_read_with(conditions, prefix),
     }
-
-    // A stored Release may lack the note. This message always starts with an annotation's key.
-    let valid = find(conditions, "AnnotationsValid");
-    valid.is_some_and(|valid| prefix.strip(&valid.message).is_some())
 }
 
 /// Decides what to do about a target that no followed workload has.

@@ -20,14 +20,14 @@ use crate::{
     annotations::Hold,
     history::{is_proven, is_system, must_roll_back, tag},
     judge::{RolloutState, pods::find_trouble},
-    notes::{has_foreign_rollout, template_change_in},
+    notes::has_foreign_rollout,
     plan::{
         PodHealth, Rollout, StageOutcome,
         availability::healthy_template::{describe_change, noted_change},
         findings::{Conclusions, Progress, Stall},
         target_view::Target,
     },
-    stored::held_by::HoldRecord,
+    stored::{held_by::HoldRecord, template_change},
     support::message::Message,
 };
 
@@ -98,8 +98,7 @@ pub(super) fn build(
     };
     // No other problem may hide this fact. The message may quote a failure that has named it.
     if let Some(change) = &health.change
-        && !ready.message.contains(change)
-        && template_change_in(&ready.message).is_none()
+        && template_change::find_in(&ready.message).is_none()
     {
         let separator = if ready.message.is_empty() { "" } else { "; " };
         ready.message = format!("{}{separator}{change}", ready.message);

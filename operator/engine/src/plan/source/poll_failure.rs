@@ -9,6 +9,7 @@ use crate::{
         findings::{Findings, Stall},
         target_view::Target,
     },
+    stored::source_last_read::SourceLastRead,
     support::time,
 };
 
@@ -27,8 +28,9 @@ struct PollFailure {
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Some(PollFailure { message, stall, stalls_at }) = find_failure(target) else { return };
     findings.note(Note::SourceUnread, &message);
-    if let Some(read) = last_read(target) {
-        findings.note(Note::SourceLastRead, format!("{} {read}", target.settings.repo));
+    if let Some(time) = last_read(target) {
+        let read = SourceLastRead { repo: target.settings.repo.to_string(), time };
+        findings.note(Note::SourceLastRead, read.to_string());
     }
     if let Some(note) = note_about_pull_secrets(target) {
         findings.note(note, "");
@@ -132,7 +134,7 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     };
 
     let message = match last_read(target) {
-        Some(read) => format!("{cause}; {repo} was last read at {read}"),
+        Some(read) => format!("{cause}; {repo} was last read at {}", read.strftime("%FT%TZ")),
         None if is_refusal => cause,
         None => format!("{cause}; no list has been read since the operator started"),
     };
@@ -152,17 +154,16 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
     Some(PollFailure { message, stall, stalls_at })
 }
 
-/// When the source was last read, as text. After a restart, only the stored note still has that
-/// time.
-fn last_read(target: &Target<'_>) -> Option<String> {
+/// When the source was last read. After a restart, only the stored note still has that time.
+fn last_read(target: &Target<'_>) -> Option<Timestamp> {
     if let Some(read) = target.observed.source_read {
-        return Some(read.strftime("%FT%TZ").to_string());
+        return Some(read);
     }
 
     // The time holds only for the repository that was read.
     let note = target.stored_conditions.note(Note::SourceLastRead)?;
-    let (repo, time) = note.message.split_once(' ')?;
-    (repo == target.settings.repo.to_string()).then(|| time.to_owned())
+    let read = SourceLastRead::parse(note.message)?;
+    (read.repo == target.settings.repo.to_string()).then_some(read.time)
 }
 
 fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {

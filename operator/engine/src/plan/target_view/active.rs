@@ -18,7 +18,7 @@ use crate::{
     annotations::{is_helm, is_kubectl},
     history::{
         activations, created, end_time, images, is_begun_by_helm, is_same, is_written_by_other,
-        last_activation, name, open_activation, tag, verdict,
+        last_activation, name, open_activation, tag, verdict, written_by,
     },
     stored::run_causes::{Began, Cause},
     support::time,
@@ -283,14 +283,14 @@ impl<'a> Target<'a> {
 
 /// Whether the tool with this field manager began the run. Helm and kubectl have several names.
 fn is_written_by(release: &Release, run: &Activation, manager: &str) -> bool {
-    let initiator = run.initiator.as_deref().unwrap_or_default();
+    let writer = written_by(release, run).unwrap_or_default();
     if is_helm(manager) {
         is_begun_by_helm(release, run)
     } else if is_kubectl(manager) {
-        [manager, CLIENT_SIDE_APPLY, "kubectl-create"].contains(&initiator)
+        [manager, CLIENT_SIDE_APPLY, "kubectl-create"].contains(&writer)
             && is_from_file(release, run)
     } else {
-        initiator == manager
+        writer == manager
     }
 }
 

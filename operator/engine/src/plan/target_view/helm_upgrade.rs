@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use super::{Target, images::repository_of};
 use crate::{
     annotations::is_helm,
-    history::{activations, images, last_activation, open_activation},
+    history::{activations, images, last_activation, open_activation, written_by},
     image::ImageRef,
     stored::run_causes::Began,
 };
@@ -110,9 +110,8 @@ impl<'a> Target<'a> {
 
         // `replaced` began after the upgrade did. It is the upgrade's own doing if a person has
         // accepted it, or if Helm wrote it and the mark does not list it as an unrequested image.
-        let initiator = run.initiator.as_deref().unwrap_or_default();
         let came_with_upgrade = self.is_accepted(replaced, run)
-            || (is_helm(initiator)
+            || (written_by(replaced, run).is_some_and(is_helm)
                 && !has_image(replaced, |image| mark.may_write_unrequested(image)));
         if came_with_upgrade {
             // `replaced` may need the settings that the rollback has removed, so it must go too.
