@@ -3,6 +3,10 @@
 //! When the operator starts, thousands of keys are due at once, and a rollback must not wait behind
 //! them. Keys that are due therefore run by their [`Priority`], and then in the order of their
 //! arrival.
+//!
+//! Targets that roll out are due again after each of their writes. If the API server is slow, they
+//! would take every turn, and a new workload would wait until all rollouts have ended. So some
+//! turns go to the key that has waited longest.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -27,6 +31,9 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// A reconcile counts as hung after this time. It is longer than the timeouts of all its requests
 /// together, because a restart does not help against an API server that is down.
 const HUNG_AFTER: Duration = Duration::from_mins(5);
+/// One in this many turns goes to the key that has waited longest. With more such turns, the
+/// operator would work on more targets at a time than the stores keep unpacked.
+const FAIR_TURN_INTERVAL: u32 = 16;
 
 /// Among the keys that are due, a variant that is listed earlier is reconciled first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +59,8 @@ struct DueKeys {
     positions: HashMap<Key, Position>,
     /// How many keys have been added so far.
     arrivals: u64,
+    /// How many keys have been taken since the last turn of the one that had waited longest.
+    turns_by_priority: u32,
 }
 
 /// A key's place among those that are due. The fields are compared in this order.
@@ -75,11 +84,25 @@ impl DueKeys {
         self.order.insert(*position, key);
     }
 
-    /// Removes and returns the first key that is not being reconciled.
-    fn take_first(&mut self, busy: &HashMap<Key, Instant>) -> Option<Key> {
-        let key = self.order.values().find(|key| !busy.contains_key(key))?;
-        let position = self.positions.remove(key)?;
-        self.order.remove(&position)
+    /// Removes and returns the key whose turn it is, among those that are not being reconciled.
+    fn take_next(&mut self, busy: &HashMap<Key, Instant>) -> Option<Key> {
+        let free = self.order.iter().filter(|(_, key)| !busy.contains_key(key));
+        let mut free = free.map(|(position, _)| *position).peekable();
+        let most_urgent = *free.peek()?;
+
+        self.turns_by_priority = self.turns_by_priority.saturating_add(1);
+        let is_fair_turn = self.turns_by_priority >= FAIR_TURN_INTERVAL;
+        // A Rollback gives way to nothing.
+        let position = if is_fair_turn && most_urgent.priority != Priority::Rollback {
+            self.turns_by_priority = 0;
+            free.min_by_key(|position| position.arrival)?
+        } else {
+            most_urgent
+        };
+
+        let key = self.order.remove(&position)?;
+        self.positions.remove(&key);
+        Some(key)
     }
 }
 
@@ -173,7 +196,7 @@ pub(crate) async fn run<F, P>(
 
     loop {
         while busy.len() < concurrency.max(1)
-            && let Some(key) = due_keys.take_first(&busy)
+            && let Some(key) = due_keys.take_next(&busy)
         {
             busy.insert(key.clone(), Instant::now());
             let work = reconcile(key.clone());
@@ -335,8 +358,30 @@ mod tests {
         ] {
             due_keys.add(key(name), priority);
         }
-        let order: Vec<_> = std::iter::from_fn(|| due_keys.take_first(&HashMap::new())).collect();
+        let order: Vec<_> = std::iter::from_fn(|| due_keys.take_next(&HashMap::new())).collect();
         assert_eq!(order, ["d", "c", "a", "b"].map(key));
+    }
+
+    #[test]
+    fn only_rollbacks_can_keep_a_routine_key_from_its_turn() {
+        for (priority, expected_turn) in [
+            (Priority::Unpacked, Some(2 * FAIR_TURN_INTERVAL)),
+            (Priority::Rollout, Some(2 * FAIR_TURN_INTERVAL)),
+            (Priority::Rollback, None),
+        ] {
+            let mut due_keys = DueKeys::default();
+            for number in 0..30 {
+                due_keys.add(key(&format!("busy-{number}")), priority);
+            }
+            due_keys.add(key("new"), Priority::Routine);
+
+            let turn = (1..1_000).find(|_| {
+                let next = due_keys.take_next(&HashMap::new()).unwrap();
+                due_keys.add(next.clone(), priority);
+                next == key("new")
+            });
+            assert_eq!(turn, expected_turn, "{priority:?}");
+        }
     }
 
     #[tokio::test]
