@@ -56,6 +56,20 @@ fn the_reconcile_that_applies_an_image_starts_the_pod_watch() {
 }
 
 #[test]
+fn an_update_without_replicas_watches_pods_only_once_it_is_scaled_up() {
+    let mut case = Case::new();
+    case.workload().rollout.desired_replicas = 0;
+    case.complete();
+    case.publish("v1.1.0");
+    assert!(!asks(&mut case));
+    assert_eq!(case.live(), image("1.1.0"));
+
+    case.workload().rollout.desired_replicas = 2;
+    case.hang();
+    assert!(asks(&mut case));
+}
+
+#[test]
 fn pods_are_watched_while_a_baseline_bakes() {
     let mut case = Case::bare("1.0.0");
     assert!(asks(&mut case));

@@ -20,7 +20,9 @@ pub(super) fn watches_pods(
     outcome: &StageOutcome,
     conclusions: &Conclusions,
 ) -> bool {
-    begins_rollout(outcome) || conclusions.needs_pods || is_judging(target, rollout, outcome)
+    // A workload without replicas gets no new pods. If it is scaled up, its verdict asks for them.
+    let expects_pods = begins_rollout(outcome) && target.workload.rollout.desired_replicas != 0;
+    expects_pods || conclusions.needs_pods || is_judging(target, rollout, outcome)
 }
 
 pub(super) fn build(
