@@ -3,10 +3,10 @@
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::{
-    AnalysisRun, Restores, ScaledObject,
+    AnalysisRun, Restores, ScaledObject, SlimRelease, SlimTarget,
     watch::{Cache, Recovery, Seen, Unreadable, http_status, watch},
 };
-use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
+use belay_api::{AutomatedRollbackPolicy, Rollback};
 use belay_connect::error_chain;
 use belay_engine::{analysis::activation_label, slim::Node, workload::WorkloadKind};
 use k8s_openapi::{
@@ -25,7 +25,7 @@ use crate::{
     key::NamespacedName,
     list_requests::{ListListener, ListRequests},
     operator::Operator,
-    stores::{CachedKind, Stores, Watched, WatchedRelease, WatchedWorkload},
+    stores::{CachedKind, Stores, Watched, WatchedWorkload},
     watch_health::WatchHealth,
 };
 
@@ -57,9 +57,9 @@ impl Watches<'_> {
     pub(crate) fn start_all(mut self, operator: &Operator) {
         self.start(self.api::<AutomatedRollbackPolicy>());
         self.start(self.api::<ScaledObject>());
-        self.start(self.api::<WatchedRelease>());
+        self.start(self.api::<SlimRelease>());
         self.start(self.api::<Rollback>());
-        self.start(self.api::<ReleaseTarget>());
+        self.start(self.api::<SlimTarget>());
 
         for kind in &operator.settings.kinds {
             match kind {

@@ -33,9 +33,11 @@ mod scaler;
 mod schema;
 mod secrets;
 mod send;
+mod slim;
 mod stop;
 mod unreadable;
 pub mod watch;
+mod watch_events;
 mod write;
 
 pub use self::{
@@ -54,6 +56,7 @@ pub use self::{
     scaler::{ClaimedScaledObject, PauseKeys, ScaledObject, ScalerReader},
     schema::{SchemaProblem, check_crds},
     secrets::{SecretsError, read_keyring},
+    slim::{SlimRelease, SlimTarget},
     stop::OperatorStopper,
     write::{WriteResult, WriteScope, Writer, WriterSettings},
 };

@@ -14,10 +14,9 @@ use kube::{
     api::{GetParams, ListParams, LogParams},
     core::ObjectList,
 };
-use serde::de::DeserializeOwned;
 
 use super::{
-    RequestError,
+    RequestError, SlimRelease,
     send::{ApiSender, REQUEST_TIMEOUT, request_builder, within, workload_request_builder},
 };
 
@@ -72,8 +71,8 @@ impl Reader {
     ) -> Result<Option<Release>, RequestError> {
         // The operator may list Releases, but not get them.
         let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
-        let mut list = self.sender.list(namespace, &by_name).await?;
-        Ok(list.items.pop())
+        let mut list = self.sender.list::<SlimRelease>(namespace, &by_name).await?;
+        Ok(list.items.pop().map(Release::from))
     }
 
     /// Reads the end of a container's log.
@@ -98,21 +97,18 @@ impl Reader {
         within(timeout, &operation, end).await
     }
 
-    /// Lists the Releases of a target. `K` is a type that can be read from a Release.
-    pub async fn list_releases<K>(
+    /// Lists the Releases of a target.
+    pub async fn list_releases(
         &self,
         namespace: &str,
         target: &str,
-    ) -> Result<Vec<K>, RequestError>
-    where
-        K: Clone + DeserializeOwned,
-    {
+    ) -> Result<Vec<SlimRelease>, RequestError> {
         // Without a page size the API server answers from its cache, and still consistently.
         let by_target = ListParams::default().fields(&format!("config.targetName={target}"));
         let request = request_builder::<Release>(namespace).list(&by_target);
 
         let operation = format!("list the Releases of {namespace}/{target}");
-        let list: ObjectList<K> =
+        let list: ObjectList<SlimRelease> =
             self.sender.send_within(LIST_TIMEOUT, &operation, request).await?;
         Ok(list.items)
     }

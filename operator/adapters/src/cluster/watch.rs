@@ -10,7 +10,7 @@ use belay_connect::not_found;
 use futures::StreamExt as _;
 use kube::{
     Api, Client, Resource,
-    api::{ListParams, ObjectMeta, WatchEvent, WatchParams},
+    api::{ListParams, ObjectMeta, WatchParams},
     core::{Request, Status},
     runtime::{
         utils::Backoff as _,
@@ -18,11 +18,13 @@ use kube::{
     },
 };
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
 pub use super::unreadable::Unreadable;
-use super::unreadable::{Page, Parsed, parse_object, parse_page};
+use super::{
+    unreadable::{Page, Parsed, parse_page},
+    watch_events::{Event, read_events},
+};
 
 /// The time after which the server ends each watch, so that a quiet watch can be told from a dead
 /// connection.
@@ -181,12 +183,10 @@ where
         let request = self.requests.watch(&params, version).map_err(kube::Error::BuildRequest);
         let request = request.map_err(Error::WatchStartFailed)?;
         let client = self.client.clone();
-        let Some(events) =
-            self.unless_list_is_wanted(client.request_events::<Value>(request)).await
-        else {
+        let Some(body) = self.unless_list_is_wanted(client.request_stream(request)).await else {
             return Ok(());
         };
-        let mut events = pin!(events.map_err(Error::WatchStartFailed)?);
+        let mut events = pin!(read_events(body.map_err(Error::WatchStartFailed)?));
 
         let mut patience = TIME_TO_FAIL;
         while let Some(next) = self.unless_list_is_wanted(timeout(patience, events.next())).await {
@@ -207,24 +207,22 @@ where
         Ok(())
     }
 
-    fn handle(&mut self, event: WatchEvent<Value>) -> Result<(), Error> {
+    fn handle(&mut self, event: Event<K>) -> Result<(), Error> {
         match event {
-            WatchEvent::Added(object) | WatchEvent::Modified(object) => {
-                self.deliver(object, Seen::Changed)
-            }
-            WatchEvent::Deleted(object) => self.deliver(object, Seen::Deleted),
-            WatchEvent::Bookmark(bookmark) => {
-                self.version = Some(bookmark.metadata.resource_version);
+            Event::Changed(object) => self.deliver(object, Seen::Changed),
+            Event::Deleted(object) => self.deliver(object, Seen::Deleted),
+            Event::Bookmark(version) => {
+                self.version = Some(version);
                 Ok(())
             }
-            WatchEvent::Error(status) => Err(Error::WatchError(status)),
+            Event::Error(status) => Err(Error::WatchError(status)),
         }
     }
 
     /// Hands the object of an event to the cache.
-    fn deliver(&mut self, object: Value, seen: Seen) -> Result<(), Error> {
+    fn deliver(&mut self, object: Parsed<K>, seen: Seen) -> Result<(), Error> {
         let failed = |error| Error::WatchFailed(kube::Error::SerdeError(error));
-        match parse_object::<K>(object).map_err(failed)? {
+        match object {
             Ok(object) => {
                 self.advance_to(object.meta())?;
                 if seen == Seen::Deleted {

@@ -22,7 +22,7 @@ use crate::{
     key::{Key, TargetId},
     operator::Operator,
     queue::Priority,
-    stores::{Kind, WatchedRelease},
+    stores::Kind,
 };
 
 /// The delay after the Releases of a target could not be listed.
@@ -100,8 +100,7 @@ impl Operator {
 
     async fn list_releases(&self, target: &TargetId) -> Result<(), RequestError> {
         let known = self.stores.releases_of(target);
-        let listed: Vec<WatchedRelease> =
-            self.reader.list_releases(&target.namespace, &target.name).await?;
+        let listed = self.reader.list_releases(&target.namespace, &target.name).await?;
 
         let known = known.iter().map(|release| &release.metadata);
         self.stores.accept_list(Kind::Release, known, listed);

@@ -22,7 +22,6 @@ mod runs;
 mod snapshot;
 mod unreadable;
 mod version;
-mod watched_release;
 mod watched_workload;
 mod workloads;
 
@@ -45,7 +44,6 @@ pub(crate) use self::{
     objects::{CachedKind, Kind, Object},
     snapshot::Snapshot,
     version::Revision,
-    watched_release::WatchedRelease,
     watched_workload::WatchedWorkload,
     workloads::Workload,
 };

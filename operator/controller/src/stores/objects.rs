@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use belay_adapters::cluster::{AnalysisRun, ScaledObject};
+use belay_adapters::cluster::{AnalysisRun, ScaledObject, SlimRelease, SlimTarget};
 use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
     slim::Node,
@@ -106,6 +106,18 @@ impl_from!(
     Node => Node,
 );
 
+impl From<SlimRelease> for Object {
+    fn from(release: SlimRelease) -> Self {
+        Release::from(release).into()
+    }
+}
+
+impl From<SlimTarget> for Object {
+    fn from(target: SlimTarget) -> Self {
+        ReleaseTarget::from(target).into()
+    }
+}
+
 /// A type that is watched.
 pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Into<Object> {
     const KIND: Kind;
@@ -119,13 +131,22 @@ pub(crate) trait CachedKind: kube::Resource<DynamicType = ()> + Into<Object> {
     const ALLOWS_EARLY_START: bool = false;
 }
 
+impl CachedKind for SlimRelease {
+    const KIND: Kind = Kind::Release;
+    /// Large pages, because Releases are small and many, and etcd counts all remaining objects for
+    /// every page.
+    const PAGE_SIZE: u32 = 250;
+    /// The first list of all Releases is slow, so urgent targets are reconciled before it ends.
+    const ALLOWS_EARLY_START: bool = true;
+}
+
 impl CachedKind for Rollback {
     const KIND: Kind = Kind::Rollback;
     const PAGE_SIZE: u32 = 250;
 }
 
 /// Its pages stay small, because each object may come with the lines of a log.
-impl CachedKind for ReleaseTarget {
+impl CachedKind for SlimTarget {
     const KIND: Kind = Kind::ReleaseTarget;
 }
 

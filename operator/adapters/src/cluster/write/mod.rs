@@ -28,7 +28,7 @@ use belay_engine::{
 use kube::Client;
 
 use self::apply::ApplyMode;
-use super::{AnalysisRun, PauseKeys, RequestError, ScaledObject, send::ApiSender};
+use super::{AnalysisRun, PauseKeys, RequestError, ScaledObject, SlimRelease, send::ApiSender};
 
 /// The field managers and annotation keys that the operator writes with.
 #[derive(Debug, Clone)]
@@ -103,6 +103,12 @@ pub enum WriteResult {
     Deleted,
 }
 
+impl WriteResult {
+    fn release(answer: Box<SlimRelease>) -> Self {
+        Self::Release(Box::new(Release::from(*answer)))
+    }
+}
+
 /// Carries out the steps of plans.
 #[derive(Debug, Clone)]
 pub struct Writer {
@@ -130,8 +136,9 @@ impl Writer {
         let namespace = scope.namespace;
         match step {
             Step::CreateRelease(release) => {
-                let created = self.create(namespace, release.as_ref()).await?;
-                Ok(created.map_or(WriteResult::Exists, WriteResult::Release))
+                let name = release.metadata.name.as_deref().unwrap_or_default();
+                let created = self.create_named(namespace, name, release).await?;
+                Ok(created.map_or(WriteResult::Exists, WriteResult::release))
             }
             Step::CreateRollback(rollback) => {
                 let created = self.create(namespace, rollback.as_ref()).await?;
@@ -147,7 +154,7 @@ impl Writer {
             Step::ReleaseStatus { name, precondition, status } => self
                 .write_status(namespace, name, precondition, status)
                 .await
-                .map(WriteResult::Release),
+                .map(WriteResult::release),
             Step::RollbackStatus { name, precondition, status } => self
                 .write_status(namespace, name, precondition, status)
                 .await
@@ -161,20 +168,20 @@ impl Writer {
                 let key = AnnotationKey::Blocked;
                 self.annotate(namespace, name, precondition, key, Some(value))
                     .await
-                    .map(WriteResult::Release)
+                    .map(WriteResult::release)
             }
             Step::RecordMigration { name, precondition, value } => {
                 let key = AnnotationKey::Migration;
                 self.annotate(namespace, name, precondition, key, Some(value))
                     .await
-                    .map(WriteResult::Release)
+                    .map(WriteResult::release)
             }
             Step::MarkActive { name, precondition, active } => {
                 let key = AnnotationKey::Active;
                 let value = if *active { Some("true") } else { None };
                 self.annotate(namespace, name, precondition, key, value)
                     .await
-                    .map(WriteResult::Release)
+                    .map(WriteResult::release)
             }
             Step::SaveStatus { kind, name, precondition, value } => {
                 let key = AnnotationKey::SavedStatus;
@@ -213,7 +220,7 @@ impl Writer {
             Step::DeleteRelease { name, precondition } => {
                 let version = Some(precondition.resource_version.as_str());
                 let kept = self.delete(namespace, name, &precondition.uid, version).await?;
-                Ok(kept.map_or(WriteResult::Deleted, WriteResult::Release))
+                Ok(kept.map_or(WriteResult::Deleted, WriteResult::release))
             }
             Step::DeleteRollback { name, precondition } => {
                 let version = Some(precondition.resource_version.as_str());

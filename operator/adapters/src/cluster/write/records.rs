@@ -132,7 +132,7 @@ impl Writer {
             RecordKind::Release => self
                 .annotate(namespace, name, precondition, key, value)
                 .await
-                .map(WriteResult::Release),
+                .map(WriteResult::release),
             RecordKind::Rollback => self
                 .annotate(namespace, name, precondition, key, value)
                 .await

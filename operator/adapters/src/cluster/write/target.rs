@@ -11,7 +11,7 @@ use kube::api::ObjectMeta;
 use serde_json::json;
 
 use super::{WriteScope, Writer, records::metadata_patch};
-use crate::cluster::{RequestError, send::describe_operation};
+use crate::cluster::{RequestError, SlimTarget, send::describe_operation};
 
 impl Writer {
     /// Replaces the status of the target's ReleaseTarget. If needed, it first creates the object or
@@ -49,7 +49,9 @@ impl Writer {
                 precondition_of(&created)
             }
         };
-        self.write_status(scope.namespace, name, &precondition, status).await
+        let written: Box<SlimTarget> =
+            self.write_status(scope.namespace, name, &precondition, status).await?;
+        Ok(Box::new(ReleaseTarget::from(*written)))
     }
 
     /// Sets or removes an annotation of the ReleaseTarget with this UID.
