@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::cluster::{build_client_with_transport, build_transport};
+use belay_api::target::Gate;
 use belay_suite::operator::{Bed, Running, Wiring, reason};
 use belay_testkit::{
     cluster,
@@ -13,13 +14,18 @@ use belay_testkit::{
     server::Server,
     wait,
 };
+use rstest::rstest;
 use serde_json::json;
 use tokio::{io::copy_bidirectional, net::TcpStream, sync::watch};
 use tower::ServiceExt as _;
 
 use crate::support::{
-    ask_for, ended, following_to, release, release_name, rollback, traced, wait_for_release,
+    ask_for, ended, following_to, kubectl, release, release_name, rollback, target, traced,
+    wait_for_release,
 };
+
+/// The operator notices a silent watch within this time.
+const NOTICE_SILENCE: Duration = Duration::from_secs(100);
 
 /// Which requests pass through the relay.
 #[derive(Clone, Copy, PartialEq)]
@@ -117,6 +123,31 @@ async fn an_update_does_not_overtake_a_rollback_that_no_watch_has_shown() -> Res
     operator.stop().await
 }
 
+#[rstest]
+#[case::on_the_workload("deployment")]
+#[case::on_the_namespace("namespace")]
+#[tokio::test]
+async fn a_hold_that_no_cache_has_shown_stops_the_next_update(#[case] kind: &str) -> Result<()> {
+    let bed = Bed::new("silenthold").await?;
+    let (relay, wiring) = Relay::start(&bed, Through::Watches).await?;
+    let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
+    relay.go_silent();
+
+    let name = if kind == "namespace" { bed.namespace.as_str() } else { "web" };
+    kubectl(&bed, &["annotate", kind, name, "belay.dev/hold=true"]).await?;
+    bed.release("v1.2.0").await?;
+    let image = wait::until("the update to be held or applied", NOTICE_SILENCE, || async {
+        let candidates = target(&bed, "web").await?.candidates;
+        let is_held = candidates.iter().any(|candidate| candidate.known_gate() == Some(Gate::Hold));
+        let image = bed.live("web").await?;
+        ensure!(is_held || image != bed.image("1.1.0"), "{candidates:?}");
+        Ok(image)
+    });
+
+    assert_eq!(image.await?, bed.image("1.1.0"));
+    operator.stop().await
+}
+
 #[tokio::test]
 async fn silent_watches_resume_on_new_connections() -> Result<()> {
     let bed = Bed::new("silentwatch").await?;
@@ -124,7 +155,7 @@ async fn silent_watches_resume_on_new_connections() -> Result<()> {
     let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
     relay.go_silent();
     ask_for(&bed, rollback("back", &release_name(&bed, "web", "v1.0.0").await?), |_| {}).await?;
-    wait::until("the Rollback to start", Duration::from_secs(100), || async {
+    wait::until("the Rollback to start", NOTICE_SILENCE, || async {
         bed.rollbacks().get("back").await?.status.context("it has no status")
     })
     .await?;
