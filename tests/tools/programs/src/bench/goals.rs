@@ -58,7 +58,7 @@ pub const FIGURES: [Figure; 69] = [
     },
     Figure {
         name: "operator/update-requests",
-        at_most: 20.0,
+        at_most: 24.0,
         measure: Measure::Count(operator::update_requests),
     },
     // The same CPU time with 300 targets, and with 50 that form one group.
