@@ -137,12 +137,13 @@ variables:
   expression: >-
     dyn(oldObject).metadata.?managedFields.orValue([]).filter(entry, entry.?manager.orValue('') == {{ .Values.fieldManager | toJson }})
       .map(entry, entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)[?'f:spec'][?'f:template'][?'f:spec'].orValue({}))
+# Kubernetes 1.31 cannot type `optMap` on these fields, so a list with one item gives them a name.
 - name: known
   expression: >-
     (variables.before.containers + variables.before.?initContainers.orValue([])).filter(c, size(variables.names) > 0
       ? c.name in variables.names
       : variables.applied.exists(pod, ['f:containers', 'f:initContainers'].exists(key,
-        pod[?key][?'k:{"name":"' + c.name + '"}'].optMap(fields, variables.isUpdated || 'f:image' in fields).orValue(false))))
+        [pod[?key][?'k:{"name":"' + c.name + '"}']].exists(fields, fields.hasValue() && (variables.isUpdated || 'f:image' in fields.value())))))
 # After a container's rename, or a restore without managedFields, any container may be the followed one.
 - name: guarded
   expression: "size(variables.known) == 0 && variables.isUpdated ? variables.before.containers : variables.known"

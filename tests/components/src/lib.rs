@@ -27,7 +27,7 @@ pub use crate::{
     error::ComponentError,
     fetch::FETCHER_FEATURE,
     load::Load,
-    prebuilt::DEFAULT_KUBERNETES,
+    prebuilt::{DEFAULT_KUBERNETES, OLDEST_KUBERNETES},
     recipe::{Binary, Component, GO_TOOLCHAIN},
 };
 

@@ -31,8 +31,12 @@ const MANAGERS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
 /// The Kubernetes version that tests use by default.
 pub const DEFAULT_KUBERNETES: &str = "1.34.3";
 
+/// The oldest Kubernetes version that Belay supports.
+pub const OLDEST_KUBERNETES: &str = "1.31.4";
+
 /// The patch release used for each supported minor version.
-pub(crate) const KUBERNETES: [&str; 4] = ["1.31.4", "1.32.3", "1.33.4", DEFAULT_KUBERNETES];
+pub(crate) const KUBERNETES: [&str; 4] =
+    [OLDEST_KUBERNETES, "1.32.3", "1.33.4", DEFAULT_KUBERNETES];
 
 /// Room for the largest package, packed and unpacked.
 const ROOM: u64 = 2 << 30;

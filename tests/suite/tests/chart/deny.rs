@@ -21,7 +21,7 @@ use crate::{
 
 const ACCEPT: &str = "--post-renderer-args=--accept-image";
 
-fn deployment(name: &str, image: &str, annotations: &Value) -> Value {
+pub(crate) fn deployment(name: &str, image: &str, annotations: &Value) -> Value {
     json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": { "name": name, "annotations": annotations },

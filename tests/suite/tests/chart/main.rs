@@ -17,6 +17,7 @@ mod kinds;
 mod migrations;
 mod needs_alerts;
 mod needs_keda;
+mod needs_oldest;
 mod needs_upgrade;
 mod notifications;
 mod one_file;

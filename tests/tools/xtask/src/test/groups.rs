@@ -32,6 +32,9 @@ pub(crate) enum Group {
     Testbed,
     /// The operator, its chart and the kubectl plugin on the real control plane.
     Operator,
+    /// The chart's policies on the oldest Kubernetes that Belay supports. Needs a package manager
+    /// for conda-forge.
+    Oldest,
     /// The dashboard in headless Chromium, and the static checks of its script. Needs `chromium`,
     /// `chromedriver` and npm.
     Browser,
