@@ -45,6 +45,7 @@ async fn cargo_installs_both_programs_for_both_helms() -> Result<()> {
     let commands = documented("cargo install")?;
     let (install, register) = commands.split_once('\n').context("the guide has one command")?;
     let installed = tempfile::tempdir()?;
+    let install = install.replace("--profile quick", "");
     let install = install.replace("URL", r#""file://$KEPT/belay.git""#)
         + r#" --debug --target-dir "$KEPT/target" --root ."#;
     let mut shell = Command::new("sh");

@@ -91,10 +91,15 @@ async fn the_packer_installs_both_programs(
     let mut packer = Command::new(beside_test("dist")?);
     packer.arg("--programs").arg(std::env::var("BELAY_PROGRAMS")?);
     packer.arg("--out").arg(home.path().join("dist"));
-    packer.arg("--install").arg(home.path().join(".local/bin"));
+    packer.arg("--install").arg(home.path().join(".local/bin")).arg("--without-operator");
     packer.env("PATH", format!("{}:{}", home.tools().display(), std::env::var("PATH")?));
     // The packer needs cargo and so the real home folder, but the plugin must not go there.
-    ok(packer.env("HELM_PLUGINS", home.path().join(".local/share/helm/plugins"))).await?;
+    let said =
+        ok(packer.env("HELM_PLUGINS", home.path().join(".local/share/helm/plugins"))).await?;
+
+    ensure!(!said.contains("operator"), "{said}");
+    ensure!(said.contains(&format!("belay-{}.tgz", belay_dist::VERSION)), "{said}");
+    ensure!(!home.path().join(".local/bin/belay-operator").exists());
     home.both_programs_work().await
 }
 

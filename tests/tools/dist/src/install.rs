@@ -8,15 +8,15 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use super::{PROGRAMS, Platform, image};
+use super::{PROGRAMS, Platform, Programs, image};
 
 /// Copies the `programs` into `folder`, and registers `belay` with Helm 4. Helm is optional, so if
 /// that last step fails, the result is a note for the user.
-pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
+pub fn install(programs: &Programs, folder: &Path) -> Result<Option<String>> {
     let platform = Platform::here()?;
     for name in PROGRAMS {
-        // The operator has the command `explain`, but is built only for Linux.
-        if name == image::PROGRAM && platform.os != "linux" {
+        // The operator is installed for its command `explain`.
+        if name == image::PROGRAM && !programs.has_operator {
             continue;
         }
 
@@ -25,7 +25,7 @@ pub fn install(programs: &Path, folder: &Path) -> Result<Option<String>> {
         let file = folder.join(&name);
         // A program that is running can be replaced, but not overwritten.
         fs::create_dir_all(folder)
-            .and_then(|()| fs::copy(programs.join(&name), &temporary))
+            .and_then(|()| fs::copy(programs.folder.join(&name), &temporary))
             .and_then(|_| fs::rename(&temporary, &file))
             .with_context(|| format!("install {}", file.display()))?;
     }

@@ -46,6 +46,14 @@ const PROGRAMS: [&str; 3] = ["belay", "kubectl-release", image::PROGRAM];
 /// Contents by relative path.
 type Files = BTreeMap<String, Vec<u8>>;
 
+/// The built programs of this platform.
+#[derive(Debug)]
+pub struct Programs {
+    pub folder: PathBuf,
+    /// Whether the operator is one of them. The folder may have one from an older build.
+    pub has_operator: bool,
+}
+
 /// Everything that is released.
 #[derive(Debug)]
 pub struct Packages {
@@ -59,7 +67,7 @@ impl Packages {
     /// that folder. `url` is the project's address and `repository` the image's, where they are
     /// known.
     pub fn pack(
-        programs: &Path,
+        programs: &Programs,
         other_platforms: &Path,
         url: Option<&str>,
         repository: Option<&str>,
@@ -131,9 +139,9 @@ impl Packages {
 }
 
 /// The archives that hold a program.
-fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Files> {
+fn archives(platform: Platform, programs: &Programs, url: Option<&str>) -> Result<Files> {
     let licences = Licences::find()?;
-    let packer = ProgramPacker { platform, programs, licences: &licences };
+    let packer = ProgramPacker { platform, programs: &programs.folder, licences: &licences };
 
     let mut archives = Vec::new();
     for name in TOOLS {
@@ -145,7 +153,7 @@ fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Fi
     plugin.file("belay/plugin.yaml", install_plugin::manifest() + &source);
     archives.push((platform.helm_plugin(), plugin));
 
-    if platform.os == "linux" {
+    if programs.has_operator {
         let mut layer =
             packer.archive(image::PROGRAM, "usr/local/bin/", "usr/share/doc/belay-operator/")?;
         image::add_system_files(&mut layer);

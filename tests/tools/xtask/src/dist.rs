@@ -25,10 +25,13 @@ pub(crate) struct Options {
     /// Where the packages go, instead of `dist` in cargo's target folder.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Also installs the programs into cargo's `bin` folder, and the Helm 4 plugin. Optimises less,
-    /// to finish sooner.
+    /// Also installs the programs into cargo's `bin` folder, and the Helm 4 plugin. To finish
+    /// sooner, it optimises less, and builds the operator only with `--image` or `--push`.
     #[arg(long)]
     install: bool,
+    /// Builds the operator and writes its image, also with `--install`.
+    #[arg(long)]
+    image: bool,
     /// Uploads the image to HOST/PATH, and makes that the packaged chart's default. Logs in with
     /// BELAY_REGISTRY_USERNAME and BELAY_REGISTRY_PASSWORD.
     #[arg(long, value_name = "REPOSITORY")]
@@ -55,16 +58,32 @@ pub(crate) struct Options {
     programs: Option<PathBuf>,
 }
 
+impl Options {
+    /// Whether the command line names the image. Without `--install`, a run makes every package
+    /// that its platform can build.
+    fn asks_for_image(&self) -> bool {
+        self.image || self.push.is_some()
+    }
+
+    fn builds_operator(&self) -> bool {
+        cfg!(target_os = "linux") && (self.asks_for_image() || !self.install)
+    }
+}
+
 pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
-    if let Some(tag) = options.tag {
+    if let Some(tag) = &options.tag {
         ensure!(
             tag == TAG,
             "cannot release {TAG} as {tag}: change the tag, or the version in Cargo.toml"
         );
     }
+
+    let with_operator = options.builds_operator();
     if !cfg!(target_os = "linux") {
-        ensure!(options.push.is_none(), "cannot push: {NEEDS_LINUX}");
+        ensure!(!options.asks_for_image(), "cannot make the image: {NEEDS_LINUX}");
         eprintln!("note: {NEEDS_LINUX}");
+    } else if !with_operator {
+        eprintln!("note: to build the operator's image too, add --push REPOSITORY or --image");
     }
 
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
@@ -74,7 +93,7 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     let profile = if options.install { Profile::Quick } else { Profile::Release };
     // The packer is built in the programs' profile, so that their dependencies are built only once.
     let packer_profile = if options.programs.is_some() { Profile::Debug } else { profile };
-    let programs = programs(cargo, options.programs, profile)?;
+    let programs = programs(cargo, options.programs, profile, with_operator)?;
 
     let mut packer = cargo.program("dist", packer_profile)?;
     if let Some(folder) = install {
@@ -82,6 +101,9 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     }
     packer.arg("--programs").arg(programs);
     packer.arg("--out").arg(path::absolute(out).context("find the folder of --out")?);
+    if !with_operator {
+        packer.arg("--without-operator");
+    }
     if let Some(repository) = options.push {
         packer.arg(format!("--push={repository}"));
     }
@@ -117,7 +139,12 @@ fn install_folder() -> Result<PathBuf> {
 }
 
 /// The folder of the released programs: the given one, or else that of a build.
-pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) -> Result<PathBuf> {
+pub(crate) fn programs(
+    cargo: &Cargo,
+    given: Option<PathBuf>,
+    profile: Profile,
+    with_operator: bool,
+) -> Result<PathBuf> {
     if let Some(folder) = given {
         return path::absolute(folder).context("find the folder of the programs");
     }
@@ -125,9 +152,8 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>, profile: Profile) 
         check_c_library(cargo)?;
     }
 
-    // The operator is released only for Linux.
     let mut others = vec!["kubectl-release"];
-    if cfg!(target_os = "linux") {
+    if with_operator {
         others.push("belay-operator");
     }
 
@@ -175,7 +201,30 @@ fn check_glibc(name: &str) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+    use rstest::rstest;
+
     use super::*;
+
+    #[rstest]
+    #[case("", true)]
+    #[case("--install", false)]
+    #[case("--install --image", true)]
+    #[case("--install --push registry.example/belay-operator", true)]
+    fn an_installation_builds_the_operator_only_for_an_image(
+        #[case] words: &str,
+        #[case] on_linux: bool,
+    ) {
+        #[derive(Parser)]
+        #[command(no_binary_name = true)]
+        struct CommandLine {
+            #[command(flatten)]
+            options: Options,
+        }
+
+        let CommandLine { options } = CommandLine::parse_from(words.split_whitespace());
+        assert_eq!(options.builds_operator(), on_linux && cfg!(target_os = "linux"));
+    }
 
     #[test]
     fn glibc_must_resolve_names_in_a_static_program() {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_dist::{Destination, Packages};
+use belay_dist::{Destination, Packages, Programs};
 use clap::Parser;
 use reqwest::Url;
 
@@ -21,6 +21,8 @@ struct Arguments {
     out: PathBuf,
     #[arg(long)]
     install: Option<PathBuf>,
+    #[arg(long)]
+    without_operator: bool,
     #[arg(long)]
     url: Option<Url>,
     #[arg(long)]
@@ -45,8 +47,18 @@ async fn main() -> ExitCode {
 }
 
 async fn run(arguments: Arguments) -> Result<()> {
-    let Arguments { programs, out, install, url, push, plain_http, for_release, smoke_test } =
-        arguments;
+    let Arguments {
+        programs,
+        out,
+        install,
+        without_operator,
+        url,
+        push,
+        plain_http,
+        for_release,
+        smoke_test,
+    } = arguments;
+    let programs = Programs { folder: programs, has_operator: !without_operator };
 
     if let Some(url) = &url {
         ensure!(

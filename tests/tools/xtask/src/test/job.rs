@@ -94,7 +94,7 @@ impl Job {
         command.current_dir(&binary.folder).arg("--exact").args(tests);
         if group == Group::Packages {
             let given = std::env::var_os(PROGRAMS_VARIABLE).map(PathBuf::from);
-            command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given, Profile::Release)?);
+            command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given, Profile::Release, true)?);
         } else if group != Group::Upgrade {
             // Only the tests that run cargo contact a public host, and a debug build is slow to
             // load the system's CAs.
