@@ -4,6 +4,10 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      full:
+        description: Runs the second tier too, as `.ci/run full` does.
+        type: boolean
 permissions:
   contents: read
 jobs:
@@ -11,8 +15,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Together, these are what .ci/run runs without an argument.
-        part: [check, default, "examples,searches,testbed,pod,browser", post-renderer, operator, keda]
+        # Together, these are what .ci/run runs.
+        part: ${{ fromJSON(inputs.full && '["check", "default", "first", "second"]' || '["check", "default", "first"]') }}
     # It has conda, Go, npm, Chromium and its driver.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -31,7 +35,7 @@ jobs:
     # The group `pod` and Chromium's sandbox need user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     # Building KEDA needs 12 GiB, so make room, and build it before the tests are compiled.
-    - if: matrix.part == 'keda'
+    - if: matrix.part == 'first' || matrix.part == 'second'
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet && cargo xtask components --group keda
     - run: .ci/run "$PART"
       env:

@@ -9,6 +9,10 @@ env:
   BELAY_MODEL_SEQUENCES: "300"
   CARGO_PROFILE_DEV_DEBUG_ASSERTIONS: "true"
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yaml
+    with:
+      full: true
   tests:
     strategy:
       fail-fast: false

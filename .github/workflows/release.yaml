@@ -11,6 +11,8 @@ defaults: {run: {shell: bash}}
 jobs:
   ci:
     uses: ./.github/workflows/ci.yaml
+    with:
+      full: true
   archives:
     strategy:
       matrix:

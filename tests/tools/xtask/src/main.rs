@@ -43,7 +43,7 @@ enum Task {
     /// Runs the unit tests and the smoke tests, or other groups, and prints the time of each
     /// executable.
     Test(test::Selection),
-    /// Runs .ci/run: the static checks, the default tests, and most other groups.
+    /// Runs .ci/run: the static checks, the default tests, and the first tier of the others.
     Ci,
     /// Static checks alone: format, lints, layers, dependencies, generated files, links.
     Check,

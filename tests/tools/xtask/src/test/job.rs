@@ -49,8 +49,15 @@ pub(super) struct Finished {
     pub(super) log: PathBuf,
 }
 
+/// The tests that an executable has in one group.
+pub(super) struct Listed<'b> {
+    pub(super) binary: &'b TestBinary,
+    pub(super) group: Group,
+    pub(super) tests: Vec<String>,
+}
+
 /// The tests of an executable whose names contain `filter`, by group.
-pub(super) fn list(binary: &TestBinary, filter: &str) -> Result<BTreeMap<Group, Vec<String>>> {
+pub(super) fn list<'b>(binary: &'b TestBinary, filter: &str) -> Result<Vec<Listed<'b>>> {
     let output = Command::new(&binary.executable).args(["--list", filter]).output();
     let output = output.with_context(|| format!("list the tests of {}", binary.name))?;
     ensure!(output.status.success(), "list the tests of {}: {}", binary.name, output.status);
@@ -70,7 +77,7 @@ pub(super) fn list(binary: &TestBinary, filter: &str) -> Result<BTreeMap<Group, 
         );
         groups.entry(group).or_default().push(test.to_owned());
     }
-    Ok(groups)
+    Ok(groups.into_iter().map(|(group, tests)| Listed { binary, group, tests }).collect())
 }
 
 impl Job {

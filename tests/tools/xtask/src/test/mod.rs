@@ -8,6 +8,7 @@ mod output;
 mod record;
 mod report;
 mod scheduling;
+mod tier;
 
 use std::{path::Path, process::ExitCode, sync::Mutex, thread, time::Duration};
 
@@ -17,8 +18,9 @@ use belay_components::{Component, Load};
 pub(crate) use self::groups::Group;
 use self::{
     executables::TestBinary,
-    job::{Finished, Job},
+    job::{Finished, Job, Listed},
     record::Record,
+    tier::{FirstTier, Tier},
 };
 use crate::{cargo::Cargo, cross, downloads};
 
@@ -46,6 +48,9 @@ pub(crate) struct Selection {
     /// and continue later. Needs Go and npm.
     #[arg(long, conflicts_with = "group")]
     pub(crate) all: bool,
+    /// Only the tests of this tier of CI. Without `--group`, in all groups of that tier.
+    #[arg(long, value_enum, conflicts_with = "all")]
+    pub(crate) tier: Option<Tier>,
     /// Leaves out these groups.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) except: Vec<Group>,
@@ -58,7 +63,7 @@ impl Selection {
     fn groups(&self) -> Vec<Group> {
         let mut groups = match &self.group[..] {
             [] if self.all => Group::all(),
-            [] => Group::DEFAULT.to_vec(),
+            [] => self.tier.map_or_else(|| Group::DEFAULT.to_vec(), Tier::groups),
             chosen => chosen.to_vec(),
         };
         groups.retain(|group| !self.except.contains(group));
@@ -90,8 +95,9 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
         );
     }
 
-    // A filter leaves tests out, so its run says nothing about a group.
-    let record = if filter.is_none() { open_record(cargo) } else { None };
+    // A filter or a tier leaves tests out, so its run says nothing about a group.
+    let runs_whole_groups = filter.is_none() && selection.tier.is_none();
+    let record = if runs_whole_groups { open_record(cargo) } else { None };
     if let Some(record) = record.as_ref().filter(|_| selection.all) {
         let passed = record.passed()?;
         report::progress(&passed, &record.file());
@@ -101,7 +107,7 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
         }
     }
 
-    let finished = run_groups(cargo, &groups, filter, record.as_ref())?;
+    let finished = run_groups(cargo, &groups, selection, record.as_ref())?;
     report::slowest(&finished);
     report::summary(&finished);
     if let Some(record) = &record {
@@ -113,7 +119,8 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     }
     ensure!(!flaky::are_too_many(&finished), "more than {} tests were flaky", flaky::MOST);
     ensure!(!finished.is_empty(), "no test ran: check --filter, or add --all");
-    if filter.is_none() {
+    // The first tier may have all tests of a small group.
+    if filter.is_none() && selection.tier != Some(Tier::Second) {
         require_tests_in_each(&groups, &finished)?;
     }
     Ok(ExitCode::SUCCESS)
@@ -132,7 +139,7 @@ fn open_record(cargo: &Cargo) -> Option<Record> {
 fn run_groups(
     cargo: &Cargo,
     groups: &[Group],
-    filter: Option<&str>,
+    selection: &Selection,
     record: Option<&Record>,
 ) -> Result<Vec<Finished>> {
     let needed = needed_by(groups);
@@ -141,7 +148,7 @@ fn run_groups(
     let binaries = downloads::during(cargo, &needed, || executables::build(cargo, groups))?;
     provide(cargo, groups)?;
 
-    let jobs = jobs(cargo, &binaries, groups, filter)?;
+    let jobs = jobs(cargo, &binaries, groups, selection)?;
     let planned: Vec<_> = jobs.iter().map(|job| job.group).collect();
     let logs = cargo.components().cache().root().join("test-output");
     let finished = Mutex::new(Vec::new());
@@ -212,13 +219,29 @@ fn jobs(
     cargo: &Cargo,
     binaries: &[TestBinary],
     groups: &[Group],
-    filter: Option<&str>,
+    selection: &Selection,
 ) -> Result<Vec<Job>> {
-    let mut jobs = Vec::new();
+    let filter = selection.filter.as_deref();
+    let mut listed = Vec::new();
     for binary in binaries {
-        let listed = job::list(binary, filter.unwrap_or_default())?;
-        for (group, tests) in listed.iter().filter(|(group, _)| groups.contains(group)) {
-            jobs.push(Job::tests(cargo, *group, binary, tests)?);
+        listed.extend(job::list(binary, filter.unwrap_or_default())?);
+    }
+
+    if let Some(tier) = selection.tier {
+        let first_tier = FirstTier::read(cargo.root())?;
+        // With fewer groups or a filter, some of the list's tests are missing anyway.
+        if groups == tier.groups() && filter.is_none() {
+            first_tier.check(&listed)?;
+        }
+        for Listed { binary, group, tests } in &mut listed {
+            tests.retain(|test| first_tier.tier_of(&binary.name, *group, test) == tier);
+        }
+    }
+
+    let mut jobs = Vec::new();
+    for Listed { binary, group, tests } in listed {
+        if groups.contains(&group) && !tests.is_empty() {
+            jobs.push(Job::tests(cargo, group, binary, &tests)?);
         }
     }
 
