@@ -3,6 +3,9 @@
 use std::{ffi::OsString, path::Path, process::ExitCode};
 
 use belay_connect::duration;
+use belay_plugin_core::{
+    Console, Error, Exit, Session, error::Verbosity, print::Line, verbs::start,
+};
 use clap::{
     CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ErrorKind},
@@ -10,12 +13,7 @@ use clap::{
 
 use crate::{
     cli::{Cli, Verb, command_with_help},
-    error::{Error, Verbosity},
-    exit::Exit,
-    out::Console,
-    print::Line,
-    session::Session,
-    verbs,
+    completion, names,
 };
 
 /// The executable that kubectl runs to complete this plugin's arguments.
@@ -106,30 +104,30 @@ async fn wait_for_interrupt() {
 /// Runs a verb. Each future is boxed, because some are large, and this function's own future would
 /// be as large as the largest.
 async fn dispatch(verb: &mut Verb, session: &mut Session<'_>) -> Result<Exit, Error> {
-    Box::pin(verbs::names::resolve(verb, session)).await?;
+    Box::pin(names::resolve(verb, session)).await?;
     apply_no_headers(verb);
 
     match &*verb {
-        Verb::Status(args) => Box::pin(verbs::status::run(args, session)).await,
-        Verb::History(args) => Box::pin(verbs::history::run(args, session)).await,
-        Verb::Rollback(args) => Box::pin(verbs::rollback::run(args, session)).await,
-        Verb::Deploy(args) => Box::pin(verbs::deploy::run(args, session)).await,
-        Verb::Hold(args) => Box::pin(verbs::hold::run(args, session)).await,
-        Verb::Approve(args) => Box::pin(verbs::approve::run(args, session)).await,
-        Verb::Reject(args) => Box::pin(verbs::reject::run(args, session)).await,
-        Verb::Resume(args) => Box::pin(verbs::resume::run(args, session)).await,
-        Verb::Adopt(args) => Box::pin(verbs::adopt::run(args, session)).await,
-        Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,
-        Verb::Record(args) => Box::pin(verbs::record::run(args, session)).await,
-        Verb::Outdated(args) => Box::pin(verbs::outdated::run(args, session)).await,
-        Verb::Values(args) => Box::pin(verbs::values::run(args, session)).await,
-        Verb::Owners(args) => Box::pin(verbs::owners::run(args, session)).await,
-        Verb::Dashboard(args) => Box::pin(verbs::dashboard::run(args, session)).await,
-        Verb::Why(args) => Box::pin(verbs::why::run(args, session)).await,
-        Verb::Doctor(args) => Box::pin(verbs::doctor::run(args, session)).await,
-        Verb::Version(args) => Box::pin(verbs::version::run(args, session)).await,
-        Verb::Completion(args) => verbs::completion::run(args, session),
-        Verb::Complete(args) => Box::pin(verbs::completion::complete(args, session)).await,
+        Verb::Status(args) => start::status(args, session).await,
+        Verb::History(args) => start::history(args, session).await,
+        Verb::Rollback(args) => start::rollback(args, session).await,
+        Verb::Deploy(args) => start::deploy(args, session).await,
+        Verb::Hold(args) => start::hold(args, session).await,
+        Verb::Approve(args) => start::approve(args, session).await,
+        Verb::Reject(args) => start::reject(args, session).await,
+        Verb::Resume(args) => start::resume(args, session).await,
+        Verb::Adopt(args) => start::adopt(args, session).await,
+        Verb::Leave(args) => start::leave(args, session).await,
+        Verb::Record(args) => start::record(args, session).await,
+        Verb::Outdated(args) => belay_plugin_outdated::run(args, session).await,
+        Verb::Values(args) => belay_plugin_values::run(args, session).await,
+        Verb::Owners(args) => start::owners(args, session).await,
+        Verb::Dashboard(args) => belay_plugin_dashboard::run(args, session).await,
+        Verb::Why(args) => start::why(args, session).await,
+        Verb::Doctor(args) => belay_plugin_doctor::run(args, session).await,
+        Verb::Version(args) => start::version(args, session).await,
+        Verb::Completion(args) => completion::run(args, session),
+        Verb::Complete(args) => Box::pin(completion::complete(args, session)).await,
     }
 }
 
@@ -188,10 +186,10 @@ fn report_error(error: &Error, verbosity: Verbosity, out: &mut Console) -> Exit 
 
 #[cfg(test)]
 mod tests {
+    use belay_plugin_core::print::Style;
     use rstest::rstest;
 
     use super::*;
-    use crate::print::Style;
 
     #[rstest]
     #[case("pause web", Some("`hold`"))]

@@ -17,7 +17,10 @@ fn the_script_passes_the_linter_and_the_type_checker() -> Result<()> {
         fs::copy(pins.join(file), folder.path().join(file))?;
     }
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    fs::copy(top.join("plugins/kubectl-release/assets/live.js"), folder.path().join("live.js"))?;
+    fs::copy(
+        top.join("plugins/kubectl-release/dashboard/assets/live.js"),
+        folder.path().join("live.js"),
+    )?;
 
     for line in [INSTALL, LINT, CHECK_TYPES] {
         let mut words = line.split_whitespace();

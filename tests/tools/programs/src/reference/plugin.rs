@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Context as _, Result};
 use clap::{Arg, Command, CommandFactory as _};
-use kubectl_release::{cli::Cli, facts::doctor::Check};
+use kubectl_release::{Check, cli::Cli};
 
 use super::command_line::{Detail, about, first_sentence, heading, row, rows_with_pointer, table};
 

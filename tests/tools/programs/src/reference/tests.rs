@@ -78,7 +78,7 @@ fn every_verb_and_option_of_the_plugin_is_on_its_page_once() {
 #[test]
 fn every_check_of_doctor_has_its_row() {
     let page = plugin::checks().unwrap();
-    let checks = kubectl_release::facts::doctor::Check::ALL.len();
+    let checks = kubectl_release::Check::ALL.len();
     assert_eq!(rows(&page).len(), checks);
     assert!(page.contains("| `RL001` | The CRDs are installed"), "{page}");
 }

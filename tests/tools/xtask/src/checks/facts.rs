@@ -1,11 +1,14 @@
-//! Checks that the plugin's `facts` use nothing from its `read`.
+//! Checks that the `facts` of the plugin's crates use nothing from a `read`, be it their own or the
+//! core's.
 //!
-//! Both are modules of one crate, so cargo cannot keep the I/O out of `facts`.
+//! A crate has both as modules, so cargo cannot keep the I/O out of `facts`.
 
 use super::Finding;
 
-/// The folder whose files are checked.
-pub(super) const FOLDER: &str = "plugins/kubectl-release/src/facts/";
+/// Whether a file is among the `facts` of one of the plugin's crates.
+pub(super) fn covers(path: &str) -> bool {
+    path.starts_with("plugins/kubectl-release/") && path.contains("/src/facts/")
+}
 
 /// Checks the text of one file.
 pub(super) fn check(path: &str, text: &str) -> Option<Finding> {
@@ -13,7 +16,7 @@ pub(super) fn check(path: &str, text: &str) -> Option<Finding> {
     Some(Finding::new(
         "layers",
         format!("{path}:{} uses the module `read`", index + 1),
-        "move the plain type into facts/snapshot, and let `read` fill it",
+        "move the plain type into `facts`, and let `read` fill it",
     ))
 }
 
@@ -37,6 +40,19 @@ mod tests {
     use super::*;
 
     #[rstest]
+    #[case("plugins/kubectl-release/core/src/facts/state/mod.rs", true)]
+    #[case("plugins/kubectl-release/doctor/src/facts/check.rs", true)]
+    #[case("plugins/kubectl-release/outdated/src/read/images.rs", false)]
+    #[case("operator/engine/src/facts/mod.rs", false)]
+    fn the_facts_of_each_crate_of_the_plugin_are_checked(
+        #[case] path: &str,
+        #[case] is_covered: bool,
+    ) {
+        assert_eq!(covers(path), is_covered);
+    }
+
+    #[rstest]
+    #[case("use belay_plugin_core::read::api;", true)]
     #[case("use crate::read::Depth;", true)]
     #[case("use crate::{print, read};", true)]
     #[case("    read::{Depth, api},", true)]

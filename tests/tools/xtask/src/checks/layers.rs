@@ -1,7 +1,8 @@
 //! Checks the dependencies between crates, and the top-level files.
 //!
 //! The rules are those of docs/development/architecture.md: `api ← ownership ← workload ← engine ←
-//! registry ← adapters ← controller`, and `workload ← rules ← editor ← post-renderer`.
+//! registry ← adapters ← controller`, and `workload ← rules ← editor ← post-renderer`. The plugin's
+//! four tools use its core and not each other, and only the program `kubectl-release` uses them.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use super::{
 const CHECK: &str = "layers";
 
 /// The crates outside tests/, each with the workspace crates that it may use.
-const LAYERS: [(&str, &[&str]); 14] = [
+const LAYERS: [(&str, &[&str]); 19] = [
     ("belay-api", &[]),
     ("belay-clock", &[]),
     ("belay-commit", &[]),
@@ -60,16 +61,59 @@ const LAYERS: [(&str, &[&str]); 14] = [
         ],
     ),
     (
-        "kubectl-release",
+        "belay-plugin-core",
+        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-render-rules"],
+    ),
+    (
+        "belay-plugin-outdated",
         &[
             "belay-api",
-            "belay-commit",
             "belay-connect",
             "belay-ownership",
             "belay-engine",
             "belay-registry",
             "belay-render-rules",
+            "belay-plugin-core",
+        ],
+    ),
+    (
+        "belay-plugin-doctor",
+        &[
+            "belay-api",
+            "belay-connect",
+            "belay-ownership",
+            "belay-engine",
+            "belay-render-rules",
+            "belay-plugin-core",
+        ],
+    ),
+    (
+        "belay-plugin-values",
+        &[
+            "belay-api",
+            "belay-connect",
+            "belay-engine",
+            "belay-render-rules",
             "belay-editor",
+            "belay-plugin-core",
+        ],
+    ),
+    (
+        "belay-plugin-dashboard",
+        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-plugin-core"],
+    ),
+    (
+        "kubectl-release",
+        &[
+            "belay-api",
+            "belay-commit",
+            "belay-connect",
+            "belay-engine",
+            "belay-plugin-core",
+            "belay-plugin-outdated",
+            "belay-plugin-doctor",
+            "belay-plugin-values",
+            "belay-plugin-dashboard",
         ],
     ),
 ];
@@ -207,8 +251,10 @@ mod tests {
     #[case("belay-ownership", "normal", "belay-api")]
     #[case("belay-operator", "normal", "belay-adapters")]
     #[case("belay-post-renderer", "build", "belay-render-rules")]
-    #[case("kubectl-release", "normal", "belay-ownership")]
-    #[case("kubectl-release", "normal", "belay-editor")]
+    #[case("belay-plugin-core", "normal", "belay-ownership")]
+    #[case("belay-plugin-values", "normal", "belay-editor")]
+    #[case("belay-plugin-doctor", "normal", "belay-plugin-core")]
+    #[case("kubectl-release", "normal", "belay-plugin-dashboard")]
     #[case("belay-api", "dev", "belay-testkit")]
     #[case("belay-api", "dev", "tokio")]
     #[case("belay-adapters", "normal", "tokio")]
@@ -227,6 +273,12 @@ mod tests {
     #[case("belay-post-renderer", "dev", "belay-adapters")]
     #[case("kubectl-release", "normal", "belay-adapters")]
     #[case("kubectl-release", "normal", "belay-post-renderer")]
+    #[case("belay-plugin-core", "normal", "belay-plugin-doctor")]
+    #[case("belay-plugin-core", "dev", "belay-plugin-dashboard")]
+    #[case("belay-plugin-core", "normal", "belay-registry")]
+    #[case("belay-plugin-core", "normal", "belay-editor")]
+    #[case("belay-plugin-outdated", "normal", "belay-plugin-values")]
+    #[case("belay-plugin-dashboard", "dev", "kubectl-release")]
     #[case("belay-operator", "normal", "belay-testkit")]
     #[case("belay-api", "build", "belay-testkit")]
     fn every_other_use_is_a_finding(#[case] name: &str, #[case] kind: &str, #[case] used: &str) {

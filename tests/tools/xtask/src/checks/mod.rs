@@ -50,7 +50,7 @@ pub fn run(root: &Path) -> Result<Vec<Finding>> {
     let metadata = Metadata::read(root)?;
     let mut findings = layers::check(&metadata, repository.files());
 
-    for path in repository.files().iter().filter(|path| path.starts_with(facts::FOLDER)) {
+    for path in repository.files().iter().filter(|path| facts::covers(path)) {
         let text = fs::read_to_string(root.join(path)).with_context(|| format!("read {path}"))?;
         findings.extend(facts::check(path, &text));
     }

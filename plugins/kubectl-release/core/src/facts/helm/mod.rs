@@ -1,0 +1,22 @@
+//! Reads Helm's release records, and predicts what its next upgrade does to an image.
+
+pub mod chart;
+pub mod command;
+pub mod declared;
+pub mod forecast;
+mod hooks;
+pub mod k3s;
+pub mod predict;
+pub mod record;
+mod release;
+pub mod review;
+pub mod undo;
+
+pub use self::{
+    chart::ChartImage,
+    declared::DeclaredImage,
+    forecast::Forecast,
+    predict::UpgradeOutcome,
+    record::{ApplyMethod, Record},
+    release::{HelmRelease, RELEASE_NAMESPACE},
+};

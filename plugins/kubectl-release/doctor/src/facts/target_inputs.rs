@@ -1,0 +1,34 @@
+//! What the checks of one target have in common.
+
+use belay_api::AnnotationPrefix;
+use belay_plugin_core::facts::snapshot::Snapshot;
+
+use super::{
+    check::Check,
+    finding::{Finding, Level},
+    guard::Guards,
+};
+
+/// The fix for an image that plain Helm resets.
+pub(super) const USE_POST_RENDERER: &str = "run Helm with --post-renderer belay";
+
+/// The inputs of one target's checks.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TargetInputs<'a> {
+    /// The target's objects, including the ReleaseTarget, the workload and Helm's records.
+    pub snapshot: &'a Snapshot,
+    pub prefix: &'a AnnotationPrefix,
+    /// The cluster's `helmGuard` policies.
+    pub guards: &'a Guards,
+}
+
+impl TargetInputs<'_> {
+    pub(super) fn finding(
+        &self,
+        check: Check,
+        level: Level,
+        message: impl Into<String>,
+    ) -> Finding {
+        Finding::new(check, level, self.snapshot.qualified_name(), message)
+    }
+}

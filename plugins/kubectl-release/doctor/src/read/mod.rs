@@ -1,0 +1,3 @@
+//! The reads that only `doctor` makes.
+
+pub(crate) mod helm_release;

@@ -1,0 +1,3 @@
+//! The reads that only `values` makes.
+
+pub(crate) mod installation;
