@@ -175,7 +175,9 @@ async fn run_action(
         let form = confirmation.as_ref().map(|confirmation| confirmation.form);
         let act = || {
             let page = runtime.block_on(action.run(&dashboard, confirmation));
-            if let Some(form) = form.filter(|_| !page.is_final()) {
+            if let Some(form) = form
+                && !page.is_final()
+            {
                 dashboard.answers.forget(form);
             }
             to_answer(page.status(), render(&page))

@@ -72,8 +72,9 @@ impl WorkloadState {
             WorkloadFacts::from_object(&parse_workload(object), release_key);
 
         // With `Recreate`, the newest ReplicaSet is the old one until its pods are gone.
-        let pod = TroubledPod::find_all(snapshot).into_iter().next();
-        let pod = pod.filter(|_| rollout.is_observed() && rollout.updated > 0);
+        let has_new_pods = rollout.is_observed() && rollout.updated > 0;
+        let pod =
+            if has_new_pods { TroubledPod::find_all(snapshot).into_iter().next() } else { None };
 
         let live = LiveWorkload::from_object(object, prefix);
         let followed = followed_containers(snapshot, &live, prefix);

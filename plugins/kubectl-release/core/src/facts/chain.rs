@@ -125,7 +125,8 @@ impl ChainInputs<'_> {
         let running = running.or(in_workload.as_deref()).unwrap_or("an unknown image");
         let active = self.snapshot.active_release();
         let state = &self.diagnosis.state;
-        let instead = serving_instead(self.snapshot, self.prefix).filter(|_| state.is_unsettled());
+        let instead =
+            if state.is_unsettled() { serving_instead(self.snapshot, self.prefix) } else { None };
         let verb =
             if has_never_started(active) || instead.is_some() { "is set to" } else { "runs" };
         let assessed = self.assessment.state;

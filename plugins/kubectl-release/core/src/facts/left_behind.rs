@@ -140,12 +140,15 @@ pub fn histories_for<'a>(workloads: &'a [Neighbour], name: &str) -> Vec<&'a str>
     };
 
     let mut others: Vec<_> = workloads.iter().filter(|other| other.differs_from(own)).collect();
-    let own_target = own.target.as_deref().filter(|_| !others.is_empty());
+    if others.is_empty() {
+        return Vec::new();
+    }
+
     others.retain(|other| should_agree(other, own));
     // Those with a higher version are the likeliest to have run this one.
     others.sort_by_cached_key(|other| !other.is_ahead_of(own));
     let targets = others.into_iter().filter_map(|other| other.target.as_deref());
-    targets.take(MAX_OTHER_HISTORIES).chain(own_target).collect()
+    targets.take(MAX_OTHER_HISTORIES).chain(own.target.as_deref()).collect()
 }
 
 /// Whether any workload runs another version of a target's image. If none does, the caller need not
@@ -159,8 +162,11 @@ pub fn versions_differ(workloads: &[Neighbour]) -> bool {
 
 /// The images of a Release that has run, each with the name of its target.
 pub fn past_images(release: &Release) -> Vec<(String, ImageRef)> {
-    let ran = images(release).iter().filter(|_| last_activation(release).is_some());
-    let parsed = ran.filter_map(|recorded| recorded.asked.parse().ok());
+    if last_activation(release).is_none() {
+        return Vec::new();
+    }
+
+    let parsed = images(release).iter().filter_map(|recorded| recorded.asked.parse().ok());
     parsed.map(|image| (release.config().target_name.clone(), image)).collect()
 }
 
@@ -228,7 +234,8 @@ fn past_images_by_tag<'a>(
     let mut by_tag: HashMap<String, Vec<PastImage<'a>>> = HashMap::new();
     for (target, image) in past_images {
         if let Some(&workload) = by_target.get(target.as_str())
-            && let Some(tag) = image.tag().filter(|_| workload.tag_instead_of(image).is_some())
+            && let Some(tag) = image.tag()
+            && workload.tag_instead_of(image).is_some()
         {
             by_tag.entry(tag.to_owned()).or_default().push(PastImage { workload, image });
         }

@@ -313,7 +313,7 @@ fn parse_source(
     annotations.get(&prefix.key(AnnotationKey::Repo))?.parse().ok()
 }
 
-/// Like [`tag`], but a fixed tag comes with the start of its digest.
+/// Like [`tag`], but a mutable tag comes with the start of its digest.
 pub fn describe_version(image: &str, source: Option<&Source>) -> String {
     if let Some(source) = source
         && let Ok(parsed) = image.parse()

@@ -283,7 +283,8 @@ impl UnreadyPod {
         let since = oldest.ready_changed.unwrap_or(oldest.created);
         let have_all_run = oldest.containers.iter().all(ContainerFacts::has_run);
         let running = oldest.containers.iter().filter(|container| container.running);
-        let only_log = running.min_by_key(|container| container.ready).filter(|_| !have_all_run);
+        let only_log =
+            if have_all_run { None } else { running.min_by_key(|container| container.ready) };
         let only_log = only_log.map(|container| container.name.name.clone());
         (now.duration_since(since) >= Self::USUAL_START).then_some(Self {
             name: oldest.name,

@@ -50,7 +50,7 @@ impl PodFindings {
 
         // Without the Event, the engine can only list the volumes that may be the cause.
         let has_fault = cause.as_ref().is_some_and(PodCause::is_fault);
-        let mount_failure = find_mount_failure(snapshot).filter(|_| !has_fault);
+        let mount_failure = if has_fault { None } else { find_mount_failure(snapshot) };
         let cannot_mount = mount_failure.is_some();
         let cause = mount_failure.or(cause);
 
@@ -63,7 +63,8 @@ impl PodFindings {
             None => troubled.next(),
         };
 
-        let noted = note(Note::PodProblem).filter(|_| rollout.pods.is_none()).map(str::to_owned);
+        let noted =
+            if rollout.pods.is_some() { None } else { note(Note::PodProblem).map(str::to_owned) };
         Self { rollout, cause, troubled, noted, cannot_mount }
     }
 
@@ -127,7 +128,11 @@ impl PodFindings {
         if self.has_fault() {
             return self.fault_missing_from(message);
         }
-        let cause = self.cause.as_ref().filter(|_| self.lacks_pods())?;
+        if !self.lacks_pods() {
+            return None;
+        }
+
+        let cause = self.cause.as_ref()?;
         (!cause.is_quoted_in(message)).then(|| cause.to_string())
     }
 

@@ -1,6 +1,7 @@
 //! Says how much of a target to read.
 
-/// What to read into a [`Snapshot`](crate::facts::snapshot::Snapshot), besides the ReleaseTarget and the workload.
+/// What to read into a [`Snapshot`](crate::facts::snapshot::Snapshot), besides the ReleaseTarget
+/// and the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SnapshotParts {
     pub releases: bool,

@@ -90,11 +90,11 @@ impl Target {
     }
 
     /// Returns the version that the user means by `text`. A tag stands for itself, but the digest
-    /// of a fixed tag can also be named by its start, or by the version or commit in its image's
+    /// of a mutable tag can also be named by its start, or by the version or commit in its image's
     /// labels.
     pub(super) fn resolve_version(&self, text: &str) -> Result<String, Error> {
         let source = self.live.source(&self.prefix);
-        let Some(fixed_tag) = source.as_ref().and_then(Source::fixed_tag) else {
+        let Some(mutable_tag) = source.as_ref().and_then(Source::fixed_tag) else {
             return Ok(text.to_owned());
         };
 
@@ -111,7 +111,7 @@ impl Target {
 
         let name = &self.snapshot.name;
         let message =
-            format!("{name} follows the tag {fixed_tag}, and {text} is none of its digests");
+            format!("{name} follows the tag {mutable_tag}, and {text} is none of its digests");
         let hint = self.command(NextStep::History);
         Err(Error::usage(message).with_hint(hint))
     }

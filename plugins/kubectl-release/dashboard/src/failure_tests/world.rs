@@ -1,6 +1,7 @@
 //! One Deployment, the operator's real rules, and as much of Kubernetes as they need.
 //!
-//! The Deployment has one replica, and by default the strategy `Recreate`. So a failure is an outage.
+//! The Deployment has one replica, and by default the strategy `Recreate`. So a failure is an
+//! outage.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -197,7 +197,7 @@ impl LivePage {
     async fn read(&mut self, changes: Option<&Changes>) {
         let started = Timestamp::now();
         // After a failure, changes may have gone unreported. Only a whole read ends the failure.
-        let changes = changes.filter(|_| self.failure.is_none());
+        let changes = if self.failure.is_some() { None } else { changes };
         let read = match (self.target.clone(), &self.data) {
             (Some(target), _) => self.read_target(&target, changes).await,
             (None, Some(PageData::Overview(data))) => {

@@ -79,7 +79,7 @@ impl PageInputs<'_> {
         }
 
         // A target that is ready can have only a cause about a pod that the workload does not need.
-        let cause = diagnosis.cause.as_ref().filter(|_| state != State::Ready);
+        let cause = if state == State::Ready { None } else { diagnosis.cause.as_ref() };
         if let Some(cause) = cause.filter(|cause| explains(cause, state)) {
             if state != State::Outage {
                 text.heading.text = heading(cause, diagnosis);
@@ -233,9 +233,13 @@ fn describe_state(diagnosis: &Diagnosis, assessment: &Assessment) -> String {
     }
 
     // The count adds nothing once the page has said that no pod is ready.
-    let count = assessment.pods.filter(|_| diagnosis.has_no_ready_pod).map(|pods| pods.to_string());
-    let rest = count.and_then(|count| line.strip_prefix(&count));
-    rest.map_or(line.as_str(), |rest| rest.trim_start_matches("; ")).to_owned()
+    if diagnosis.has_no_ready_pod
+        && let Some(count) = assessment.pods
+        && let Some(rest) = line.strip_prefix(&count.to_string())
+    {
+        return rest.trim_start_matches("; ").to_owned();
+    }
+    line.to_owned()
 }
 
 /// Whether the cause is what gives the target its state. A hold, for example, does not explain why

@@ -52,7 +52,8 @@ pub(super) fn print(
         let next = groups.get(index + 1).map(|next| next.finding);
         let is_fix_shared =
             next.is_some_and(|next| next.field.is_some() && shown_fix(next) == shown_fix(finding));
-        let fix = shown_fix(finding).filter(|_| !is_fix_shared).map(|fix| format!("fix: {fix}"));
+        let fix =
+            if is_fix_shared { None } else { shown_fix(finding).map(|fix| format!("fix: {fix}")) };
 
         // Put the fix on the finding's own line, if it belongs to that line alone and fits.
         if let Some(fix) = &fix
@@ -77,7 +78,7 @@ pub(super) fn print(
 
 /// A check that has passed gets no advice.
 fn shown_fix(finding: &Finding) -> Option<&str> {
-    finding.fix.as_deref().filter(|_| finding.level != Level::Ok)
+    if finding.level == Level::Ok { None } else { finding.fix.as_deref() }
 }
 
 fn first_line(group: &FindingGroup<'_>, name_width: usize) -> Line {

@@ -64,14 +64,14 @@ impl Question {
                 "Its image has only a digest. Give it a version, or a tag such as main.",
             ),
             TagStyle::Commit => self.advise_manual_mode(),
-            TagStyle::Major | TagStyle::Fixed => self.advise_fixed_tag(),
+            TagStyle::Major | TagStyle::Mutable => self.advise_mutable_tag(),
             TagStyle::Build { .. } if self.may_be_branch(facts) => Advice::none(format!(
                 "The registry has no other tag like {tag}, so none may ever follow it. Set the \
                  image to a release, and then run this command again."
             )),
             TagStyle::Build { number } => self.advise_range(format!(">={number}")),
             TagStyle::Minor { .. } if self.has_patch_tags(facts) => {
-                self.advise_fixed_tag().with_remark(format!(
+                self.advise_mutable_tag().with_remark(format!(
                     "With these settings, Belay deploys each patch that {tag} points to, and no \
                      other tag. To get higher versions too, first set the image to a tag with \
                      three numbers."
@@ -103,7 +103,7 @@ impl Question {
         Advice { settings: settings.into(), remarks: Vec::new() }
     }
 
-    fn advise_fixed_tag(&self) -> Advice {
+    fn advise_mutable_tag(&self) -> Advice {
         let repo = format!("{}:{}", self.source(), self.tag());
         Advice { settings: vec![(AnnotationKey::Repo, repo)], remarks: Vec::new() }
     }

@@ -77,7 +77,7 @@ impl Question {
             TagStyle::Absent => Finding::unknown("the image has a digest, but no tag"),
             TagStyle::Commit => Finding::unknown("the tag is a commit, and commits have no order"),
             TagStyle::Version { .. } | TagStyle::Build { .. } => self.compare_versions(facts, now),
-            TagStyle::Fixed => self.compare_digests(facts, pod_digests),
+            TagStyle::Mutable => self.compare_digests(facts, pod_digests),
             TagStyle::Major => {
                 let versions = self.compare_versions(facts, now);
                 let digests = self.compare_digests(facts, pod_digests);

@@ -1,8 +1,8 @@
 //! Chooses the group in which Belay starts to follow a CronJob, or the workloads of a Helm release.
 //!
-//! A CronJob has no lasting pods, so it goes back only together with a workload that has some. But a
-//! group whose members differ in their settings gets no updates. So a workload joins followed ones
-//! only if it is clear which ones, and then takes their settings.
+//! A CronJob has no lasting pods, so it goes back only together with a workload that has some. But
+//! a group whose members differ in their settings gets no updates. So a workload joins followed
+//! ones only if it is clear which ones, and then takes their settings.
 
 use std::collections::BTreeSet;
 

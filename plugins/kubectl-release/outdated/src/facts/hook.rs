@@ -98,7 +98,7 @@ impl SkippedJobs {
         for job in jobs {
             let id = (&*job.kind, &*job.name);
             let file = files.get(&id).copied().filter(|file| chart.templates.text(file).is_some());
-            let to_copy = file.filter(|_| jobs.len() == 1 && job.kind == "Job");
+            let to_copy = if jobs.len() == 1 && job.kind == "Job" { file } else { None };
             let hook = hooks_by_id.get(&id).copied();
             if let Some(hook) = hook {
                 collect_references(&hook["spec"], &mut needed);

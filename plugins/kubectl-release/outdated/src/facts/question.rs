@@ -57,7 +57,7 @@ pub(super) enum TagStyle {
     /// `16-alpine`
     Major,
     /// `latest`
-    Fixed,
+    Mutable,
     Commit,
     /// The image has only a digest.
     Absent,
@@ -91,11 +91,11 @@ pub(crate) enum ImageContent {
 impl TagStyle {
     fn from_image(image: &ImageRef) -> Self {
         let Some(tag) = image.tag() else {
-            return if image.digest().is_some() { Self::Absent } else { Self::Fixed };
+            return if image.digest().is_some() { Self::Absent } else { Self::Mutable };
         };
         let has_commit = tag.split(['-', '_', '.']).any(is_commit);
         let Some((parts, version)) = TagParts::parse(tag).zip(Version::find(tag)) else {
-            return if has_commit { Self::Commit } else { Self::Fixed };
+            return if has_commit { Self::Commit } else { Self::Mutable };
         };
 
         let number = version.major();
@@ -133,7 +133,7 @@ impl Question {
         if let TagStyle::Version { major, minor } | TagStyle::Minor { major, minor } = kind {
             question.in_major = question.parse_settings(&major_range(major, minor), rules);
         }
-        if !matches!(kind, TagStyle::Fixed | TagStyle::Commit | TagStyle::Absent) {
+        if !matches!(kind, TagStyle::Mutable | TagStyle::Commit | TagStyle::Absent) {
             question.in_all = question.parse_settings("*", rules);
         }
         if let TagStyle::Minor { major, minor } = kind {
@@ -154,7 +154,7 @@ impl Question {
 
     /// Whether publishers point such a tag to new images.
     pub(crate) fn may_move(&self) -> bool {
-        matches!(self.kind, TagStyle::Minor { .. } | TagStyle::Major | TagStyle::Fixed)
+        matches!(self.kind, TagStyle::Minor { .. } | TagStyle::Major | TagStyle::Mutable)
     }
 
     pub(super) fn source(&self) -> String {
@@ -248,7 +248,7 @@ impl Question {
         let running = RunningImage { release_tag: None, image_tag: Some(self.tag()) };
         let context = SelectionContext::without_history(&versions, running, &self.prefix, now);
         let selection = select(settings, &context);
-        selection.unclear_note.filter(|_| selection.obstacle.is_none())
+        if selection.obstacle.is_some() { None } else { selection.unclear_note }
     }
 }
 

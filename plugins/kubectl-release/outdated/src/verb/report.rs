@@ -112,12 +112,12 @@ impl Row<'_> {
             Support::Followed => ("Follows", None),
             Support::Impossible(why) => ("CannotUpdate", Some(why.to_string())),
         };
-        let settings: Map<_, _> = advice
-            .settings
-            .iter()
-            .filter(|_| obstacle.is_none())
-            .map(|(key, value)| (prefix.key(*key), value.as_str().into()))
-            .collect();
+        let mut settings = Map::new();
+        if obstacle.is_none() {
+            for (key, value) in &advice.settings {
+                settings.insert(prefix.key(*key), value.as_str().into());
+            }
+        }
 
         json!({
             "namespace": used.namespace,

@@ -54,7 +54,7 @@ fn advise(
     })
 }
 
-/// The version in a tag. A digest of a fixed tag has none, because no range can exclude it.
+/// The version in a tag. A digest of a mutable tag has none, because no range can exclude it.
 fn version_of(tag: &str, pattern: &TagPattern) -> Option<Version> {
     if VersionId::from(tag).is_digest() {
         return None;

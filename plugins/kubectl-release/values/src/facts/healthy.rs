@@ -67,7 +67,7 @@ pub(super) fn container_version(
     let recorded = history::images(release).iter().find(|image| image.container == name);
     let image = recorded.and_then(|image| image.asked.parse().ok());
     let image = image.ok_or_else(|| Unhealthy::NoImage(history::name(release).to_owned()))?;
-    Ok(HealthyVersion { image, is_fixed_tag: history::version(release).is_digest() })
+    Ok(HealthyVersion { image, is_mutable_tag: history::version(release).is_digest() })
 }
 
 /// Whether a container's live image is one of the Release's images, before or after admission.

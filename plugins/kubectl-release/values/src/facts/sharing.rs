@@ -59,7 +59,7 @@ impl Installation {
             let (Role::WithoutPods, Some(live)) = (followed.role, &followed.live) else { continue };
             let same = proven.iter().find(|version| {
                 version.image == *live
-                    || (!version.is_fixed_tag && version.image.tag() == live.tag())
+                    || (!version.is_mutable_tag && version.image.tag() == live.tag())
             });
 
             match (same, &followed.version) {

@@ -51,7 +51,7 @@ fn installation(values: &str, workloads: &[&str]) -> Installation {
             rank: Order::default()
                 .rank_of_image(running.as_ref().and_then(ImageRef::tag).unwrap_or_default()),
             version: running
-                .map(|image| HealthyVersion { is_fixed_tag: image.tag() == Some("main"), image })
+                .map(|image| HealthyVersion { is_mutable_tag: image.tag() == Some("main"), image })
                 .ok_or(Unhealthy::Unproven),
         };
         let container = ChartContainer {
@@ -216,13 +216,13 @@ fn written(installation: &Installation, keys: &str) -> Result<String, Error> {
     "image.tag=2.0.0@sha256:NEW"
 )]
 #[case::tag_in_a_label(WEB, "acme/web:1.0.0 acme/web:2.0.0@sha256:NEW", &format!("version: {{{{ .Values.image.tag }}}}\n{PLAIN}"), "image.tag=2.0.0")]
-#[case::fixed_tag(
+#[case::mutable_tag(
     "image: {repository: acme/web, tag: main}",
     "acme/web:main acme/web:main@sha256:NEW",
     PLAIN,
     "image.tag=main@sha256:NEW"
 )]
-#[case::fixed_tag_that_may_be_in_a_label(
+#[case::mutable_tag_that_may_be_in_a_label(
     "image: {repository: acme/web, tag: main}",
     "acme/web:main acme/web:main@sha256:NEW",
     OPAQUE,

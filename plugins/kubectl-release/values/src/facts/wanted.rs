@@ -115,7 +115,7 @@ impl WantedValues {
                 .with_hint("change the repository in the values, and run helm upgrade first"));
         }
         let is_rendered = rendered.is_some_and(|rendered| {
-            let needs_no_digest = rendered.digest().is_none() && !version.is_fixed_tag;
+            let needs_no_digest = rendered.digest().is_none() && !version.is_mutable_tag;
             rendered.tag() == version.image.tag()
                 && (needs_no_digest || rendered.digest() == version.image.digest())
         });
@@ -145,7 +145,7 @@ impl WantedValues {
                 self.notes
                     .push(format!("warning: the chart may not read {key}; check its spelling"));
             }
-            if version.is_fixed_tag
+            if version.is_mutable_tag
                 && let Some(digest) = version.image.digest()
                 && !slot.takes_digest(version, in_files, &chart.values)
             {

@@ -95,7 +95,8 @@ fn compare<'t>(path: Vec<String>, old: &'t Value, new: &'t Value) -> Vec<Field<'
     let is_collection = path.last().is_some_and(|key| COLLECTIONS.contains(&key.as_str()));
     let is_variable = path.iter().nth_back(1).is_some_and(|parent| parent == "env");
     let is_whole = is_variable || (!is_collection && (old.is_null() || new.is_null()));
-    let Some((before, after)) = entries(old).zip(entries(new)).filter(|_| !is_whole) else {
+    let parts = if is_whole { None } else { entries(old).zip(entries(new)) };
+    let Some((before, after)) = parts else {
         return vec![Field { path, old, new }];
     };
 

@@ -78,7 +78,8 @@ impl Change {
 }
 
 fn heading(entries: &[Change], is_complete: bool, is_unproven: bool, now: Timestamp) -> String {
-    let latest = entries.iter().find(|change| !change.is_only_restart).filter(|_| !is_unproven);
+    let latest =
+        if is_unproven { None } else { entries.iter().find(|change| !change.is_only_restart) };
     let shows_all = entries.len() < MAX_CHANGES;
 
     let mut heading = match latest {

@@ -49,25 +49,25 @@ impl<'a> KeyLookup<'a> {
     }
 
     /// Returns the values with which the chart renders these images, or `None` if the key of one of
-    /// them is in doubt. With `is_fixed_tag`, the values also name the digests.
+    /// them is in doubt. With `is_mutable_tag`, the values also name the digests.
     pub fn values_for(
         &self,
         images: &[(ContainerId<'_>, &str)],
-        is_fixed_tag: bool,
+        is_mutable_tag: bool,
     ) -> Option<Vec<Setting>> {
-        self.find_values(images, is_fixed_tag, DefaultTag::Leave)
+        self.find_values(images, is_mutable_tag, DefaultTag::Leave)
     }
 
     /// Like [`Self::values_for`], but a later version of the chart renders these tags too.
     pub fn values_to_keep(&self, images: &[(ContainerId<'_>, &str)]) -> Option<Vec<Setting>> {
-        let is_fixed_tag = false;
-        self.find_values(images, is_fixed_tag, DefaultTag::Write)
+        let is_mutable_tag = false;
+        self.find_values(images, is_mutable_tag, DefaultTag::Write)
     }
 
     fn find_values(
         &self,
         images: &[(ContainerId<'_>, &str)],
-        is_fixed_tag: bool,
+        is_mutable_tag: bool,
         default_tag: DefaultTag,
     ) -> Option<Vec<Setting>> {
         let mut values = BTreeMap::new();
@@ -81,7 +81,7 @@ impl<'a> KeyLookup<'a> {
                 continue;
             }
 
-            let version = HealthyVersion { image: image.parse().ok()?, is_fixed_tag };
+            let version = HealthyVersion { image: image.parse().ok()?, is_mutable_tag };
             for slot in self.sure_slots(container, rendered)? {
                 let is_default =
                     *rendered == version.image && slot.key.text_in(&self.chart.supplied).is_empty();

@@ -14,7 +14,7 @@ use super::key::Key;
 pub struct HealthyVersion {
     pub image: ImageRef,
     /// Whether the tag, such as `main`, stays the same from one version to the next.
-    pub is_fixed_tag: bool,
+    pub is_mutable_tag: bool,
 }
 
 /// A key that takes an image's version.
@@ -133,7 +133,8 @@ impl Slot {
         recorded: &Value,
     ) -> Result<Vec<Setting>, SlotError> {
         let image = &version.image;
-        let digest = image.digest().filter(|_| self.takes_digest(version, in_files, recorded));
+        let takes_digest = self.takes_digest(version, in_files, recorded);
+        let digest = if takes_digest { image.digest() } else { None };
         let repository = self.repository_in(image.repository(), in_files, recorded)?;
 
         match &self.form {
@@ -179,7 +180,7 @@ impl Slot {
     }
 
     /// Whether the image's digest is written. A version gets one only if the values have one, since
-    /// a digest would win over the next tag that a person sets. A fixed tag such as `main` says
+    /// a digest would win over the next tag that a person sets. A mutable tag such as `main` says
     /// nothing without its digest, so it gets one wherever the chart has a safe place for it.
     pub fn takes_digest(
         &self,
@@ -190,7 +191,7 @@ impl Slot {
         let text = |key: &Key| {
             key.text_in(if key.value_in(in_files).is_some() { in_files } else { recorded })
         };
-        let is_needed = version.is_fixed_tag || version.image.tag().is_none();
+        let is_needed = version.is_mutable_tag || version.image.tag().is_none();
         let has_one = has_digest(&text(&self.key));
 
         match &self.form {

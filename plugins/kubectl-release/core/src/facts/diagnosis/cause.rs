@@ -149,7 +149,7 @@ pub(super) fn find(evidence: &Evidence<'_>) -> Option<Cause> {
         .or_else(|| why_read_only(evidence.status).map(observing))
         .or_else(|| from_progress(evidence))
         // A pod that the workload needs matters more than whatever keeps the next version away.
-        .or_else(|| from_pods(evidence).filter(|_| needs_more_pods(evidence)))
+        .or_else(|| if needs_more_pods(evidence) { from_pods(evidence) } else { None })
         .or_else(|| from_hold(evidence))
         .or_else(|| from_rollback(evidence))
         .or_else(|| from_candidate(evidence))

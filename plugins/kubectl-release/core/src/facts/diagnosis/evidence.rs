@@ -119,6 +119,6 @@ impl Evidence<'_> {
 
     /// The operator's statement that the pod template has changed, if that may explain trouble.
     pub(super) fn template_change(&self) -> Option<&str> {
-        template_change(&self.status.conditions).filter(|_| self.is_in_trouble())
+        if self.is_in_trouble() { template_change(&self.status.conditions) } else { None }
     }
 }

@@ -88,7 +88,7 @@ impl Diagnosis {
             status,
             state: &state,
             live: live.as_ref(),
-            rollback_reason: rollback_reason.as_deref().filter(|_| is_rolled_back),
+            rollback_reason: if is_rolled_back { rollback_reason.as_deref() } else { None },
             stuck_release: stuck_release.as_ref(),
             pods: &pods,
             unready_pod: UnreadyPod::find(snapshot, now),

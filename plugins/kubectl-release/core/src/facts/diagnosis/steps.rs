@@ -242,7 +242,11 @@ fn command_for_log(evidence: &Evidence<'_>) -> Option<Suggestion> {
     }
 
     // If a container cannot start, the logs of the others explain nothing.
-    let pod = evidence.unready_pod.as_ref().filter(|_| evidence.pods.troubled.is_none())?;
+    if evidence.pods.troubled.is_some() {
+        return None;
+    }
+
+    let pod = evidence.unready_pod.as_ref()?;
     let containers = match &pod.only_log {
         Some(container) => format!("-c {}", quote(container)),
         None => "--all-containers".to_owned(),

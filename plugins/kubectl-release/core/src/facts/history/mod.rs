@@ -47,7 +47,7 @@ pub struct AmbiguousDigest {
     versions: Vec<String>,
 }
 
-/// Finds the Release of a fixed tag that the user means by `text`, which is its digest or one of
+/// Finds the Release of a mutable tag that the user means by `text`, which is its digest or one of
 /// its image's labels.
 pub fn find_digest<'r>(
     releases: impl Iterator<Item = &'r Release>,

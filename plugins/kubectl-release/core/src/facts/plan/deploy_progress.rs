@@ -243,7 +243,7 @@ fn names(release: &Release, awaited: Awaited<'_>) -> bool {
         || first.is_some_and(|image| has_image_tag(&image.asked, awaited.image_tag))
 }
 
-/// `image_tag` has a digest too if the target follows a fixed tag.
+/// `image_tag` has a digest too if the target follows a mutable tag.
 fn has_image_tag(image: &str, image_tag: &str) -> bool {
     let Ok(image) = image.parse::<ImageRef>() else { return false };
     match digest_of(image_tag) {

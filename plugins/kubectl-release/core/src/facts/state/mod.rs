@@ -310,7 +310,7 @@ fn state_of_updates(
     if let Some(candidate) = waiting.first() {
         // A person's rollback leaves its target ready, and the block does not say who asked or why.
         let has_left_it = status.blocked.iter().any(|block| block.from == candidate.tag);
-        let why = readings.rollback_cause.filter(|_| has_left_it).map(str::to_owned);
+        let why = if has_left_it { readings.rollback_cause.map(str::to_owned) } else { None };
         return (State::Waiting, why.unwrap_or_else(|| describe(candidate)));
     }
     match readings.why_pods_are_unknown() {

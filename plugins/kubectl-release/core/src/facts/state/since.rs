@@ -37,7 +37,7 @@ impl State {
             Self::Outage => noted_since(&[Note::Outage]),
             Self::Failing => {
                 let has_failed = summary.reason == Some(TargetReadyReason::Failed);
-                let failed_since = summary.since.filter(|_| has_failed);
+                let failed_since = if has_failed { summary.since } else { None };
                 noted_since(&[Note::PodProblem, Note::CrashLoop]).or(failed_since)
             }
             Self::NeedsAttention if has_rollout_problem(&summary) => None,

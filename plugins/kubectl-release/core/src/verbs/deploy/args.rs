@@ -63,7 +63,8 @@ pub struct DeployArgs {
         requires = "explain"
     )]
     pub since: Duration,
-    /// Begin the explanation with the end of the failed container's log, if the operator has kept it
+    /// Begin the explanation with the end of the failed container's log, if the operator has kept
+    /// it
     #[arg(long, requires = "explain")]
     pub logs: bool,
     /// Skip the confirmation

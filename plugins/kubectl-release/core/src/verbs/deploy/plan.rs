@@ -46,7 +46,9 @@ pub(super) fn build_plan(
     rows.extend(distinct_rows("overrides", choices.iter().flat_map(|choice| &choice.passes_over)));
     rows.extend(distinct_rows("although", choices.iter().flat_map(|choice| &choice.needs_force)));
     rows.extend(describe_unfinished_request(members).map(|earlier| row("replaces", earlier)));
-    rows.extend(target.describe_hold().filter(|_| args.hold).map(|hold| row("replaces", hold)));
+    if args.hold {
+        rows.extend(target.describe_hold().map(|hold| row("replaces", hold)));
+    }
     rows.extend(target.rows_about_jobs(version, members.now));
 
     // A request for the running tag only corrects its record.

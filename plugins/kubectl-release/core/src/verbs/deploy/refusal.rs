@@ -50,11 +50,14 @@ pub(super) fn to_error(
 pub(super) fn steps_to_end_holds(members: Members<'_>) -> Option<String> {
     let is_held =
         |member: &&Snapshot| members.live(member).is_some_and(|live| live.is_held(members.prefix));
-    let frozen = members.all.first().filter(|_| members.is_frozen);
 
     let held = members.all.iter().filter(is_held);
     let mut commands: Vec<_> = held.map(|member| member.command(NextStep::Resume)).collect();
-    commands.extend(frozen.map(|member| member.command(NextStep::EndFreeze)));
+    if members.is_frozen
+        && let Some(member) = members.all.first()
+    {
+        commands.push(member.command(NextStep::EndFreeze));
+    }
     (!commands.is_empty()).then(|| commands.join(" && "))
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn read_target(
     let repo = snapshot.prefix(session.global.annotation_prefix.as_ref()).key(AnnotationKey::Repo);
     let is_new = snapshot.status().is_none()
         && snapshot.workload().is_some_and(|workload| workload.annotations().contains_key(&repo));
-    if let Some(wait) = args.wait.filter(|_| is_new) {
+    if is_new && let Some(wait) = args.wait {
         Readings::new(&cluster, &snapshot, wait.min(WAIT_FOR_ANSWER)).next().await;
         return Target::read(&args.name, parts, session).await;
     }

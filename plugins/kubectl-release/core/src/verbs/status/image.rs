@@ -82,7 +82,7 @@ impl TargetView<'_> {
         }
 
         let image = &container.image;
-        // The version of a fixed tag is its digest, which gets a label.
+        // The version of a mutable tag is its digest, which gets a label.
         if let (name, Some(_)) = split_digest(image)
             && VersionId::from(running.as_str()).is_digest()
         {

@@ -160,7 +160,7 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
             notes.push(format!("{heading} {why}"));
         }
 
-        let in_table = waiting_version(listed, &summary, options).filter(|_| shows_wanted);
+        let in_table = if shows_wanted { waiting_version(listed, &summary, options) } else { None };
         for version in newer_versions(listed, options) {
             if version.gate == Gate::Approval {
                 let next = command(step_for_approval(listed, &version.tag, options));

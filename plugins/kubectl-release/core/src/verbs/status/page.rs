@@ -46,8 +46,8 @@ impl TargetView<'_> {
         lines.extend(self.note_lines(&diagnosis));
 
         let pods = &diagnosis.pods;
-        let explained =
-            pods.troubled.as_ref().filter(|_| pods.fault_missing_from(&cause).is_none());
+        let is_explained = pods.fault_missing_from(&cause).is_none();
+        let explained = if is_explained { pods.troubled.as_ref() } else { None };
         let tree = tree::lines(self, explained.map(|pod| &pod.line), options);
         if !tree.is_empty() {
             lines.push(Line::new());

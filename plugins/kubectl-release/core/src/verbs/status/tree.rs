@@ -44,7 +44,9 @@ pub(super) fn lines(
     let mut table = Table::new(&["NAME", "KIND", "STATUS", "AGE", "INFO"]);
     let mut explained: Vec<_> = explained.into_iter().cloned().collect();
     for mut row in rows(view, options) {
-        if let Some(pod) = row.pod.filter(|_| !options.is_wide) {
+        if !options.is_wide
+            && let Some(pod) = row.pod
+        {
             if explained.iter().any(|earlier| pod.shares_problem_with(earlier)) {
                 row.info.clear();
             } else if pod.has_problem() {

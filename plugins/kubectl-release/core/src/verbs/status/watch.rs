@@ -332,10 +332,10 @@ fn decide_ending(
                 return None;
             }
             if is_ready && let Some(member) = view.failing_member(now) {
-                return end_beside(&member).filter(|_| view.snapshot.outage().is_none());
+                return if view.snapshot.outage().is_some() { None } else { end_beside(&member) };
             }
 
-            let why = why_read_only(&view.status).filter(|_| exit == Exit::Bad);
+            let why = if exit == Exit::Bad { why_read_only(&view.status) } else { None };
             Ending { exit, notes: why.into_iter().map(str::to_owned).collect() }
         }
         Some(awaited) => match awaited.check(view, Instant::now(), deadline) {

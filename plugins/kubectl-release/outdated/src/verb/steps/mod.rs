@@ -78,8 +78,8 @@ impl<'a> Steps<'a> {
         let (advice, shared_group) = settings::choose(used, &members, others, advice);
 
         let group = whole_group(&members, shared_group.as_ref());
-        let name =
-            advice.setting(AnnotationKey::Group).filter(|_| used.support != Support::Followed);
+        let is_followed = used.support == Support::Followed;
+        let name = if is_followed { None } else { advice.setting(AnnotationKey::Group) };
         let new_groups = name.and_then(|name| split_if_too_large(name, &group, others));
 
         let keys = ChartKeys::unknown(&members.all);

@@ -111,8 +111,10 @@ impl Steps<'_> {
 
     /// The steps for a Helm release whose workloads have their settings already.
     fn completion(&self) -> Vec<Step> {
-        let release = self.used.setup.helm_release.as_ref().filter(|_| self.needs_upgrade);
-        let Some(release) = release else { return Vec::new() };
+        if !self.needs_upgrade {
+            return Vec::new();
+        }
+        let Some(release) = &self.used.setup.helm_release else { return Vec::new() };
         self.values(&[]).into_iter().chain([self.upgrade(release)]).collect()
     }
 

@@ -134,12 +134,13 @@ impl ChartKeys {
             }
 
             let Some(scaled_object) = scaled_objects.get(workload) else { continue };
-            match names.filter(|_| key.as_ref().is_some_and(|found| !found.is_shared)) {
-                Some(names) => {
-                    let line = format_line(&prefix.key(AnnotationKey::ScaledObject), scaled_object);
-                    mappings.entry(names).or_default().push(line);
-                }
-                None => commands.push(name_scaled_object(workload, scaled_object, prefix)),
+            if let Some(names) = names
+                && key.as_ref().is_some_and(|found| !found.is_shared)
+            {
+                let line = format_line(&prefix.key(AnnotationKey::ScaledObject), scaled_object);
+                mappings.entry(names).or_default().push(line);
+            } else {
+                commands.push(name_scaled_object(workload, scaled_object, prefix));
             }
         }
 
@@ -204,7 +205,7 @@ mod tests {
     fn a_scaled_object_goes_only_under_a_key_of_its_own_workload() {
         let member = |workload: &str, key: &str, is_shared| {
             let key = key.parse().ok().map(|key| PodAnnotationsKey { key, is_shared });
-            (workload.to_owned(), key.filter(|_| workload != "d"))
+            (workload.to_owned(), if workload == "d" { None } else { key })
         };
         let annotations = vec![
             member("a", "own", false),

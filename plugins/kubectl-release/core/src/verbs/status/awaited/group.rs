@@ -176,7 +176,7 @@ impl AwaitedVersion {
             }
         }
 
-        self.lacking_in_group = lacking.filter(|_| own == Arrival::Arrived);
+        self.lacking_in_group = if own == Arrival::Arrived { lacking } else { None };
         if self.lacking_in_group.is_some() { Arrival::Pending } else { own }
     }
 

@@ -85,16 +85,16 @@ pub(super) struct AwaitedVersion {
     text: String,
     /// Whether the wait ends before the bake time does, as with `--until rolled-out`.
     ends_when_rolled_out: bool,
-    /// Whether the target follows a fixed tag, so that its versions are digests.
-    is_fixed_tag: bool,
+    /// Whether the target follows a mutable tag, so that its versions are digests.
+    is_mutable_tag: bool,
     is_in_group: bool,
     has_range: bool,
     /// The order of the target's versions at the last reading.
     order: Order,
     prefix: AnnotationPrefix,
-    /// Whether the version has run, or has been the fixed tag's digest, during this wait.
+    /// Whether the version has run, or has been the mutable tag's digest, during this wait.
     was_seen: bool,
-    /// The fixed tag's digest before the operator could know of the push.
+    /// The mutable tag's digest before the operator could know of the push.
     digest_before_push: Option<String>,
     /// Since when the operator has been running and able to read the source, during this wait.
     polled_since: Option<Instant>,
@@ -158,24 +158,24 @@ impl AwaitedVersion {
         }
 
         let source = view.live.as_ref().and_then(|live| live.source(&view.prefix));
-        let fixed_tag = source.as_ref().and_then(Source::fixed_tag);
+        let mutable_tag = source.as_ref().and_then(Source::fixed_tag);
         let digits = text.trim_start_matches("sha256:");
         let is_digest = digits.len() >= MIN_DIGEST_DIGITS
             && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-        // The name of the fixed tag may itself consist of hexadecimal digits.
-        if let Some(fixed_tag) = fixed_tag
-            && (!is_digest || fixed_tag == text)
+        // The name of the mutable tag may itself consist of hexadecimal digits.
+        if let Some(mutable_tag) = mutable_tag
+            && (!is_digest || mutable_tag == text)
         {
             let name = &view.snapshot.name;
             return Err(Error::usage(format!(
-                "--for {given}: {name} follows the tag {fixed_tag}, so only a digest names one push"
+                "--for {given}: {name} follows the tag {mutable_tag}, so only a digest names one push"
             )));
         }
 
         Ok(Some(Self {
             text,
             ends_when_rolled_out: args.until == Some(Until::RolledOut),
-            is_fixed_tag: fixed_tag.is_some(),
+            is_mutable_tag: mutable_tag.is_some(),
             has_range: view.annotation(AnnotationKey::Range).is_some(),
             prefix: view.prefix.clone(),
             ..Self::default()
@@ -392,10 +392,10 @@ impl AwaitedVersion {
             return Arrival::Failed(why);
         }
 
-        // The operator may still finish an update to a digest that the fixed tag no longer names.
+        // The operator may still finish an update to a digest that the mutable tag no longer names.
         let wanted = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
         let is_coming = candidate.is_some() || wanted.is_some_and(|tag| self.matches_version(tag));
-        let replacement = if self.is_fixed_tag {
+        let replacement = if self.is_mutable_tag {
             self.replacement_of_digest(status, is_coming, progress)
         } else {
             let active_tag = target.active().map(history::tag);
@@ -450,7 +450,7 @@ impl AwaitedVersion {
     }
 
     /// Tells whether the awaited digest was replaced. Digests have no order, so it counts as
-    /// replaced if the fixed tag has moved away from it during this wait, or has moved to a third
+    /// replaced if the mutable tag has moved away from it during this wait, or has moved to a third
     /// digest.
     fn replacement_of_digest(
         &mut self,

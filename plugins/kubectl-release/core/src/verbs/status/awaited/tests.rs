@@ -176,9 +176,9 @@ fn only_the_awaited_version_ends_the_wait(
     #[case] statuses: &str,
     #[case] expected: Option<bool>,
 ) {
-    let is_fixed_tag = !text.contains('.');
+    let is_mutable_tag = !text.contains('.');
     let mut awaited =
-        AwaitedVersion { text: text.to_owned(), is_fixed_tag, ..AwaitedVersion::default() };
+        AwaitedVersion { text: text.to_owned(), is_mutable_tag, ..AwaitedVersion::default() };
 
     let arrival = wait(&mut awaited, statuses, Deadline::Ahead);
     assert_eq!(has_arrived(&arrival), expected, "{arrival:?}");
