@@ -17,8 +17,8 @@ use super::{
     cache::ContentCache,
     identity::CloudTokens,
     login_check::LoginChecks,
-    places::{IDLE_PER_HOST, Places},
-    resolver::checked_client_builder,
+    places::{BRIEF_IDLE_TIME, IDLE_PER_HOST, Places},
+    resolver::checked_builder_with_tls,
     sessions::Sessions,
     throttles::Throttles,
 };
@@ -27,6 +27,8 @@ use crate::support::egress::{self, Proxy};
 /// A client for all registries.
 pub struct Registry {
     pub(super) http: reqwest::Client,
+    /// It keeps many idle connections, but only briefly. `places` says which requests use it.
+    pub(super) brief_http: reqwest::Client,
     pub(super) credentials_file: Option<PathBuf>,
     pub(super) cloud_tokens: Option<CloudTokens>,
     pub(super) hosts: Arc<HostPolicy>,
@@ -54,7 +56,9 @@ impl Registry {
     pub fn new(settings: RegistrySettings) -> Result<Self, egress::SetupError> {
         let hosts = Arc::new(settings.hosts.clone());
         let proxy = settings.proxy.as_ref();
-        let places = Arc::new(Places::default());
+        // A proxy counts the connections to all hosts together, so idle ones would be in the way.
+        let has_brief_pool = proxy.is_none();
+        let places = Arc::new(Places::new(has_brief_pool));
         let counted = places.clone();
         let count_handshakes = MapFutureLayer::new(move |connecting: BoxFuture<'static, _>| {
             let handshake = counted.begin_handshake();
@@ -63,11 +67,13 @@ impl Registry {
                 connecting.await
             }
         });
-        let http =
-            checked_client_builder(hosts.clone(), settings.lookup.clone(), &settings.ca, proxy)?
-                .pool_max_idle_per_host(IDLE_PER_HOST)
-                .connector_layer(count_handshakes)
-                .build()?;
+        let tls = egress::tls_config(&settings.ca)?;
+        let builder = || {
+            checked_builder_with_tls(hosts.clone(), settings.lookup.clone(), tls.clone(), proxy)
+                .connector_layer(count_handshakes.clone())
+        };
+        let http = builder().pool_max_idle_per_host(IDLE_PER_HOST).build()?;
+        let brief_http = builder().pool_idle_timeout(BRIEF_IDLE_TIME).build()?;
 
         let cloud_tokens = match &settings.identity {
             Some(identity) => Some(CloudTokens::new(identity, &settings, http.clone())?),
@@ -76,6 +82,7 @@ impl Registry {
 
         Ok(Self {
             http,
+            brief_http,
             credentials_file: settings.credentials_file,
             cloud_tokens,
             hosts,

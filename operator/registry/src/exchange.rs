@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use belay_clock::{after, between};
 use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode, header};
+use http::{HeaderMap, Method, StatusCode, header, response::Parts};
 use jiff::Timestamp;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
@@ -18,6 +18,7 @@ use super::{
     overload::Retries,
     pace::{HostPace, Priority, Tempo},
     patience::Refusal,
+    places::Reuse,
     reply::Reply,
     throttles::{Bucket, DelayScope},
 };
@@ -181,8 +182,8 @@ impl Registry {
             }
 
             let sent = Instant::now();
-            let keeps_connection = place.as_ref().is_none_or(|place| place.keeps_connection);
-            let result = self.send_in_time(request, &host, keeps_connection).await;
+            let reuse = place.as_ref().map_or(Reuse::Lasting, |place| place.reuse);
+            let result = self.send_in_time(request, &host, reuse).await;
             let now = self.clock.now();
             let throttling =
                 result.as_ref().ok().and_then(|reply| Throttling::in_reply(reply, now));
@@ -231,10 +232,9 @@ impl Registry {
         &self,
         request: &RegistryRequest<'_>,
         host: &str,
-        keeps_connection: bool,
+        reuse: Reuse,
     ) -> Result<Reply, RegistryError> {
-        let sending =
-            Box::pin(within(self.timeout, host, self.send(request, host, keeps_connection)));
+        let sending = Box::pin(within(self.timeout, host, self.send(request, host, reuse)));
         match &self.proxy {
             Some(proxy) => proxy.send(&request.url, sending, |reply| reply.status).await,
             None => sending.await,
@@ -246,14 +246,14 @@ impl Registry {
         &self,
         request: &RegistryRequest<'_>,
         host: &str,
-        keeps_connection: bool,
+        reuse: Reuse,
     ) -> Result<Reply, RegistryError> {
         let kind = request.kind;
-        let mut response = self.build_request(request, keeps_connection).send().await;
+        let mut response = self.build_request(request, reuse).send().await;
         // A server may close an idle connection just as a request is sent on it. A login is not
         // repeated, because a wrong password must count only once.
         if !request.is_login() && response.as_ref().is_err_and(is_connection_lost) {
-            response = self.build_request(request, keeps_connection).send().await;
+            response = self.build_request(request, reuse).send().await;
         }
         let response = response.map_err(|error| transport_error(host, kind, error))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
@@ -282,18 +282,20 @@ impl Registry {
             Err(_) => Bytes::new(),
         };
         let url = request.url.clone();
-        Ok(Reply { url, host, kind, status: head.status, headers: head.headers, body })
+        let Parts { version, status, headers, .. } = head;
+        Ok(Reply { url, host, kind, version, status, headers, body })
     }
 
     /// Adds the headers and the authorization to a request.
     fn build_request(
         &self,
         request: &RegistryRequest<'_>,
-        keeps_connection: bool,
+        reuse: Reuse,
     ) -> reqwest::RequestBuilder {
         let RegistryRequest { kind, method, url, access, .. } = request;
-        let mut builder = self.http.request(method.clone(), url.clone());
-        if !keeps_connection {
+        let http = if reuse == Reuse::Brief { &self.brief_http } else { &self.http };
+        let mut builder = http.request(method.clone(), url.clone());
+        if reuse == Reuse::Never {
             builder = builder.header(header::CONNECTION, "close");
         }
         let builder = match kind {

@@ -4,7 +4,7 @@
 //! queue the request until it times out. Such a host gets fewer requests at a time, and the request
 //! is repeated, so that the scan's own haste costs it no answer.
 
-use http::StatusCode;
+use http::{StatusCode, Version};
 
 use super::{RegistryError, places::Place, reply::Reply};
 
@@ -35,8 +35,11 @@ impl Retries {
             Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
                 self.record_turned_away(place)
             }
-            Ok(_) => {
+            Ok(reply) => {
                 place.record_answer();
+                if reply.version == Version::HTTP_2 {
+                    place.record_http2();
+                }
                 false
             }
             Err(RegistryError::Deadline { .. }) => self.record_timeout(place) && !is_login,

@@ -3,13 +3,20 @@
 //! A scan asks for all that it can at once. But over HTTP/1 each request needs a connection, a Mac
 //! allows a program only 256 open files, and some registries and proxies serve only a few requests
 //! at a time. So a request needs a *place*, and a host has few of them once it was overloaded.
+//!
+//! A handshake costs more than the request itself, and most answers raise the next request at once.
+//! So a host's connections stay open for a moment, and count towards the limit meanwhile.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
-use tokio::sync::Notify;
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 /// The requests to one host.
 const MAX_PER_HOST: usize = 180;
@@ -22,9 +29,24 @@ const MAX_BEFORE_ANSWER: usize = 128;
 /// How many idle connections the client keeps for a host, and for how many hosts.
 pub(super) const IDLE_PER_HOST: usize = 2;
 const MAX_IDLE_HOSTS: usize = 48;
+/// How long a connection for [`Reuse::Brief`] may be idle. Other hosts may have to wait that long.
+pub(super) const BRIEF_IDLE_TIME: Duration = Duration::from_millis(100);
+/// When such a connection is closed for sure. The client looks for them only once in that time.
+const BRIEF_CLOSING_TIME: Duration = Duration::from_millis(250);
+
+/// What becomes of a request's connection afterwards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reuse {
+    /// It may stay open as one of the host's few idle connections.
+    Lasting,
+    /// It stays open for a request that follows at once.
+    Brief,
+    Never,
+}
 
 #[derive(Default)]
 pub(super) struct Places {
+    has_brief_pool: bool,
     state: Mutex<PlacesState>,
     freed: Notify,
 }
@@ -37,12 +59,23 @@ struct PlacesState {
     careful_requests: usize,
     /// They count by themselves, because they go on if their request gets another connection.
     handshakes: usize,
+    /// The idle connections of [`Reuse::Brief`], oldest first.
+    idle: VecDeque<IdleConnection>,
     was_crowded: bool,
+}
+
+struct IdleConnection {
+    host: String,
+    since: Instant,
 }
 
 #[derive(Default)]
 struct Host {
     requests: usize,
+    /// Those of the requests that have [`Reuse::Lasting`].
+    lasting_requests: usize,
+    /// If so, all its requests share one lasting connection.
+    speaks_http2: bool,
     has_answered: bool,
     was_overloaded: bool,
     keeps_connections: bool,
@@ -55,14 +88,18 @@ pub(super) struct Place<'a> {
     places: &'a Places,
     host: &'a str,
     is_careful: bool,
-    /// Whether the connection may stay open afterwards.
-    pub(super) keeps_connection: bool,
+    pub(super) reuse: Reuse,
 }
 
 /// A connection that is being opened.
 pub(super) struct Handshake(Arc<Places>);
 
 impl Places {
+    /// Without a brief pool, no request gets [`Reuse::Brief`].
+    pub(super) fn new(has_brief_pool: bool) -> Self {
+        Self { has_brief_pool, ..Self::default() }
+    }
+
     /// Waits for a place. A careful request also waits until few others are under way, whatever
     /// their hosts, because a proxy counts them all.
     pub(super) async fn take<'a>(&'a self, host: &'a str, is_careful: bool) -> Place<'a> {
@@ -73,13 +110,27 @@ impl Places {
             if let Some(place) = self.try_take(host, is_careful) {
                 return place;
             }
-            freed.await;
+            // Nothing announces that an idle connection has been closed.
+            if self.state().idle.is_empty() {
+                freed.await;
+            } else {
+                _ = timeout(BRIEF_IDLE_TIME, freed).await;
+            }
         }
     }
 
     fn try_take<'a>(&'a self, name: &'a str, is_careful: bool) -> Option<Place<'a>> {
         let mut state = self.state();
-        let idle = state.hosts.len().min(MAX_IDLE_HOSTS) * IDLE_PER_HOST;
+        let lasting = state.hosts.len().min(MAX_IDLE_HOSTS) * IDLE_PER_HOST;
+        let reuse = self.choose_reuse(state.host(name));
+        state.forget_closed_connections();
+        let reused = if reuse == Reuse::Brief {
+            state.idle.iter().rposition(|idle| idle.host == name)
+        } else {
+            None
+        };
+
+        let idle = lasting + state.idle.len() - usize::from(reused.is_some());
         let connections = state.requests + state.handshakes + idle;
         let is_alone = state.requests == 0;
         let must_be_few = is_careful || state.careful_requests > 0;
@@ -97,12 +148,26 @@ impl Places {
             return None;
         }
 
-        let keeps_connection = host.keeps_connections;
         host.requests += 1;
+        host.lasting_requests += usize::from(reuse == Reuse::Lasting);
+        if let Some(index) = reused {
+            state.idle.remove(index);
+        }
         state.requests += 1;
         state.careful_requests += usize::from(is_careful);
         state.was_crowded |= state.requests > FEW;
-        Some(Place { places: self, host: name, is_careful, keeps_connection })
+        Some(Place { places: self, host: name, is_careful, reuse })
+    }
+
+    fn choose_reuse(&self, host: &Host) -> Reuse {
+        let needs_more = !host.speaks_http2 && host.lasting_requests >= IDLE_PER_HOST;
+        if !host.keeps_connections {
+            Reuse::Never
+        } else if needs_more && self.has_brief_pool {
+            Reuse::Brief
+        } else {
+            Reuse::Lasting
+        }
     }
 
     pub(super) fn begin_handshake(self: &Arc<Self>) -> Handshake {
@@ -121,11 +186,21 @@ impl PlacesState {
         let entry = self.hosts.entry(name.to_owned());
         entry.or_insert_with(|| Host { keeps_connections, ..Host::default() })
     }
+
+    fn forget_closed_connections(&mut self) {
+        while self.idle.front().is_some_and(|idle| idle.since.elapsed() >= BRIEF_CLOSING_TIME) {
+            self.idle.pop_front();
+        }
+    }
 }
 
 impl Place<'_> {
     pub(super) fn record_answer(&self) {
         self.places.state().host(self.host).has_answered = true;
+    }
+
+    pub(super) fn record_http2(&self) {
+        self.places.state().host(self.host).speaks_http2 = true;
     }
 
     pub(super) fn has_host_answered(&self) -> bool {
@@ -144,7 +219,14 @@ impl Place<'_> {
 impl Drop for Place<'_> {
     fn drop(&mut self) {
         let mut state = self.places.state();
-        state.host(self.host).requests -= 1;
+        let host = state.host(self.host);
+        host.requests -= 1;
+        host.lasting_requests -= usize::from(self.reuse == Reuse::Lasting);
+        if self.reuse == Reuse::Brief && !host.speaks_http2 {
+            let idle = IdleConnection { host: self.host.to_owned(), since: Instant::now() };
+            state.idle.push_back(idle);
+        }
+
         state.requests -= 1;
         state.careful_requests -= usize::from(self.is_careful);
         self.places.freed.notify_waiters();
@@ -179,6 +261,33 @@ mod tests {
         assert_eq!(fill(&places, "a").len(), 16);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn idle_connections_serve_their_own_host_and_delay_another_until_they_are_closed() {
+        let places = Places::new(true);
+        for host in ["a", "b"] {
+            places.try_take(host, false).unwrap().record_answer();
+        }
+        drop(fill(&places, "a"));
+        let again = fill(&places, "a");
+        let brief = again.iter().filter(|place| place.reuse == Reuse::Brief).count();
+        assert_eq!((again.len(), brief), (180, 178));
+        drop(again);
+
+        let others = fill(&places, "b");
+        assert_eq!(others.len(), 196 - 178 - 2 * IDLE_PER_HOST);
+        let start = Instant::now();
+        let _further = places.take("b", false).await;
+        assert!((BRIEF_CLOSING_TIME..2 * BRIEF_CLOSING_TIME).contains(&start.elapsed()));
+    }
+
+    #[test]
+    fn a_host_that_speaks_http2_keeps_its_one_connection() {
+        let places = Places::new(true);
+        fill(&places, "a")[0].record_http2();
+
+        assert!(fill(&places, "a").iter().all(|place| place.reuse == Reuse::Lasting));
+    }
+
     #[test]
     fn a_timeout_leaves_its_host_few_places() {
         let places = Places::default();
@@ -205,7 +314,7 @@ mod tests {
         for host in &hosts {
             let place = places.try_take(host, false).unwrap();
             place.record_answer();
-            idle += usize::from(place.keeps_connection) * IDLE_PER_HOST;
+            idle += usize::from(place.reuse == Reuse::Lasting) * IDLE_PER_HOST;
         }
 
         let handshakes: Vec<_> = (0..30).map(|_| places.begin_handshake()).collect();

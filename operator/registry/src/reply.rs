@@ -1,7 +1,7 @@
 //! A registry's response.
 
 use bytes::Bytes;
-use http::{HeaderMap, StatusCode, header};
+use http::{HeaderMap, StatusCode, Version, header};
 use reqwest::Url;
 
 use super::{RegistryError, RequestKind, ResponseProblem};
@@ -13,6 +13,7 @@ pub(crate) struct Reply {
     pub(crate) url: Url,
     pub(crate) host: String,
     pub(crate) kind: RequestKind,
+    pub(crate) version: Version,
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,

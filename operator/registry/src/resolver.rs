@@ -12,7 +12,7 @@ use reqwest::{
     ClientBuilder,
     dns::{Addrs, Name, Resolve, Resolving},
 };
-use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, pki_types::CertificateDer};
 
 use super::{HostPolicy, address::is_link_local};
 use crate::support::egress::{self, Proxy};
@@ -55,14 +55,24 @@ pub fn checked_client_builder(
     ca: &[CertificateDer<'static>],
     proxy: Option<&Proxy>,
 ) -> Result<ClientBuilder, rustls::Error> {
-    let mut builder = egress::builder(ca, proxy)?;
+    Ok(checked_builder_with_tls(hosts, lookup, egress::tls_config(ca)?, proxy))
+}
+
+/// Like [`checked_client_builder`], for clients that share their TLS setup.
+pub(super) fn checked_builder_with_tls(
+    hosts: Arc<HostPolicy>,
+    lookup: DnsLookup,
+    tls: ClientConfig,
+    proxy: Option<&Proxy>,
+) -> ClientBuilder {
+    let mut builder = egress::builder_with_tls(tls, proxy);
     if proxy.is_none() {
         builder = builder.no_proxy();
     }
 
     let proxies = proxy.map(|proxy| proxy.hosts.clone()).unwrap_or_default();
     let resolver = CheckedResolver { hosts, proxies, lookup };
-    Ok(builder.user_agent(egress::USER_AGENT).dns_resolver(Arc::new(resolver)))
+    builder.user_agent(egress::USER_AGENT).dns_resolver(Arc::new(resolver))
 }
 
 /// A resolver that fails if the host policy forbids an address.

@@ -175,21 +175,27 @@ pub fn builder(
     ca: &[CertificateDer<'static>],
     proxy: Option<&Proxy>,
 ) -> Result<ClientBuilder, rustls::Error> {
+    Ok(builder_with_tls(tls_config(ca)?, proxy))
+}
+
+/// Like [`builder`], for clients that share their TLS setup, because the system's roots take long
+/// to load.
+pub(crate) fn builder_with_tls(tls: ClientConfig, proxy: Option<&Proxy>) -> ClientBuilder {
     let builder = reqwest::Client::builder()
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .referer(false)
         .connect_timeout(CONNECT_TIMEOUT)
-        .tls_backend_preconfigured(tls_config(ca)?);
-    Ok(match proxy {
+        .tls_backend_preconfigured(tls);
+    match proxy {
         Some(proxy) => builder.proxy(proxy.inner.clone()),
         None => builder,
-    })
+    }
 }
 
 /// Builds reqwest's default TLS setup, except that a server may also present a certificate from
 /// `ca` as its own.
-fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
+pub(crate) fn tls_config(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let chain_verifier = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
     let verifier = CertificateVerifier::beside_system(ca.to_vec(), Arc::new(chain_verifier));

@@ -258,14 +258,17 @@ impl LiveWorkload {
 
 /// Parses an object with a pod template. An unknown kind is read like a Deployment.
 pub fn parse_workload(object: &DynamicObject) -> WorkloadObject {
-    let kind = object.types.as_ref().and_then(|types| types.kind.parse().ok());
-    WorkloadObject::from_parts(kind.unwrap_or_default(), object.metadata.clone(), &object.data)
+    WorkloadObject::from_parts(kind_of(object), object.metadata.clone(), &object.data)
+}
+
+fn kind_of(object: &DynamicObject) -> WorkloadKind {
+    object.types.as_ref().and_then(|types| types.kind.parse().ok()).unwrap_or_default()
 }
 
 /// Returns the `metadata` of a workload's pod template.
 pub fn pod_metadata(object: &DynamicObject) -> Option<&Value> {
     // The template is the parent of the pod's `spec`.
-    let (_, template_path) = parse_workload(object).kind.pod_spec_path().split_last()?;
+    let (_, template_path) = kind_of(object).pod_spec_path().split_last()?;
     let template = template_path.iter().fold(&object.data, |parent, key| &parent[*key]);
     Some(&template["metadata"])
 }

@@ -26,7 +26,7 @@ use belay_engine::{
 const FIRST_BUILD_NUMBER: u64 = 100;
 
 /// What there is to find out about one image.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Question {
     pub image: ImageRef,
     pub(super) kind: TagStyle,

@@ -165,6 +165,13 @@ impl ImageUse {
         self.kind == other.kind && self.namespace == other.namespace && self.name == other.name
     }
 
+    /// Whether both get the same finding and the same advice.
+    pub(crate) fn has_answer_of(&self, other: &Self) -> bool {
+        self.question == other.question
+            && self.pod_digests == other.pod_digests
+            && self.setup.is_manual() == other.setup.is_manual()
+    }
+
     /// Whether both have the same image repository, whatever their tags.
     pub(crate) fn has_repository_of(&self, other: &Self) -> bool {
         let (Some(own), Some(other)) = (&self.question, &other.question) else { return false };

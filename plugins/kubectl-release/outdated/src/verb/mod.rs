@@ -9,7 +9,10 @@ mod report;
 mod steps;
 mod terminal;
 
+use std::collections::HashMap;
+
 use belay_plugin_core::{Cluster, Console, Error, Exit, Session};
+use jiff::Timestamp;
 
 pub use self::args::OutdatedArgs;
 use self::{args::read_proxy, named::Named, report::Row, steps::Steps};
@@ -17,7 +20,7 @@ use crate::{
     facts::{ImageUse, Members, UncheckedPods},
     read::{
         images::{add_pod_digests, list_images, list_unchecked_pods},
-        registries::{Deadline, DockerConfig, Registries},
+        registries::{Answers, Deadline, DockerConfig, Registries},
     },
 };
 
@@ -66,14 +69,7 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     out.show_progress("");
 
     let now = out.now();
-    let rows: Vec<_> = uses
-        .iter()
-        .map(|used| Row {
-            used,
-            finding: answers.finding(used, now),
-            advice: answers.advice(used, now),
-        })
-        .collect();
+    let rows = build_rows(&uses, &answers, now);
     let is_table = args.output.machine_format().is_none();
     let mut steps = None;
     if is_table && let Some(Named { main: used, others, .. }) = &named {
@@ -104,6 +100,21 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
         steps.print(args, out)?;
     }
     Ok(Exit::Done)
+}
+
+/// Many workloads share an image, so a row takes the answer of an earlier one where it can.
+fn build_rows<'u>(uses: &'u [ImageUse], answers: &Answers, now: Timestamp) -> Vec<Row<'u>> {
+    let mut rows: Vec<Row<'_>> = Vec::new();
+    let mut last_row_of_image = HashMap::new();
+    for used in uses {
+        let earlier = last_row_of_image.insert(&used.image, rows.len()).map(|index| &rows[index]);
+        let (finding, advice) = match earlier {
+            Some(row) if row.used.has_answer_of(used) => (row.finding.clone(), row.advice.clone()),
+            _ => (answers.finding(used, now), answers.advice(used, now)),
+        };
+        rows.push(Row { used, finding, advice });
+    }
+    rows
 }
 
 async fn find_unchecked_pods(

@@ -7,7 +7,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 69] = [
+pub const FIGURES: [Figure; 70] = [
     // 1,000 targets with 30 Releases each follow one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
@@ -281,6 +281,11 @@ pub const FIGURES: [Figure; 69] = [
         name: "plugin/outdated-memory-100",
         at_most: 50.0,
         measure: Measure::Mebibytes(|| outdated::peak_memory(100)),
+    },
+    Figure {
+        name: "plugin/outdated-cpu-100",
+        at_most: 330.0,
+        measure: Measure::Milliseconds(|| outdated::cpu(100)),
     },
     Figure {
         name: "plugin/outdated-cpu-growth",

@@ -50,6 +50,11 @@ pub fn peak_memory(repositories: usize) -> Result<Vec<f64>> {
     Ok(vec![u32::try_from(usage.peak)?.into()])
 }
 
+pub fn cpu(repositories: usize) -> Result<Vec<Duration>> {
+    let (usage, _) = scan(repositories, None)?;
+    Ok(vec![usage.cpu])
+}
+
 /// The CPU time for 100 repositories, relative to that for 10.
 pub fn cpu_growth() -> Result<Vec<f64>> {
     let (many, _) = scan(100, None)?;

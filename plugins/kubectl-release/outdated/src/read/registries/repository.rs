@@ -61,8 +61,13 @@ impl<'a> RepositoryReader<'a> {
         deadline: Deadline,
         reads_images: bool,
     ) -> (RepositoryFacts, BTreeSet<Obstacle>) {
-        let questions: Vec<_> =
-            self.uses.iter().filter_map(|used| used.question.as_ref()).collect();
+        let mut questions = Vec::new();
+        for question in self.uses.iter().filter_map(|used| used.question.as_ref()) {
+            if !questions.contains(&question) {
+                questions.push(question);
+            }
+        }
+
         let mut filters = Vec::new();
         for filter in questions.iter().flat_map(|question| question.filters()) {
             if !filters.contains(&filter) {
