@@ -15,6 +15,7 @@ use crate::{
         analysis_failure, excuse, false_condition, has_failed, last_activation, pod_problem, reason,
     },
     notes,
+    stored::rollback_reason::rollback_reason,
 };
 
 /// This advises neither `helm rollback` nor `kubectl rollout undo`, which may also restore an older
@@ -43,17 +44,6 @@ pub fn failure(release: &Release) -> Option<&str> {
 /// What was wrong in the last run of a Release, even if that run has ended before its verdict.
 pub fn last_problem(release: &Release) -> Option<&str> {
     failure(release).or_else(|| pod_problem(release))
-}
-
-/// The reason that the operator gives for a rollback: `2.0.0 failed: no such image`.
-pub(crate) fn rollback_reason(version: &str, cause: &str) -> String {
-    format!("{version} failed: {cause}")
-}
-
-/// The cause in the operator's reason for a rollback. Returns `None` for any other reason, such as
-/// one that a person has given.
-pub fn cause_in_reason<'a>(version: &str, reason: &'a str) -> Option<&'a str> {
-    reason.strip_prefix(&rollback_reason(version, ""))
 }
 
 /// Describes a Release's failure as the reason for a rollback. If the version was not at fault, the

@@ -15,13 +15,9 @@ mod suggestion;
 
 use belay_api::NextStep;
 
-pub(crate) use self::failure::rollback_reason;
 pub use self::{
     explanation::{Explanation, explain},
-    failure::{
-        UNDO_CHANGE, advice_for_change, cause_in_reason, failure, failure_sentence, last_problem,
-        remedy,
-    },
+    failure::{UNDO_CHANGE, advice_for_change, failure, failure_sentence, last_problem, remedy},
     own_chart::{
         CHART, OwnValues, RESTORE_ROLES, VALUES_FILE, upgrade_command, upgrade_command_with_file,
     },

@@ -7,8 +7,8 @@
 //! These annotations outlive the program that wrote them, so a field may be added, but never
 //! renamed. Each format has a sample in `tests/compatibility`.
 //!
-//! The few messages in a status that Belay must read again have their parsers here too:
-//! `source_last_read`, `template_change` and `older_messages`.
+//! The few stored messages that Belay must read again have their parsers here too:
+//! `rollback_reason`, `source_last_read`, `template_change` and `older_messages`.
 
 use belay_api::annotations::AnnotationKey;
 
@@ -70,6 +70,7 @@ pub(crate) mod older_messages;
 pub mod outage_log;
 pub mod pause_owner;
 pub mod rejected;
+pub mod rollback_reason;
 pub mod run_causes;
 pub mod saved_status;
 pub mod sightings;

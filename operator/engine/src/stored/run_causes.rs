@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 // their wording.
 
 /// Initiators of the runs that Belay began for other reasons than an update or a Rollback.
-pub const FIRST_PIN: &str = "first pin";
-pub const RESTORE: &str = "restore";
-pub const REPAIR: &str = "repair";
+pub(crate) const FIRST_PIN: &str = "first pin";
+pub(crate) const RESTORE: &str = "restore";
+pub(crate) const REPAIR: &str = "repair";
 
 /// Initiators of a run whose image a person let in through the post-renderer.
 pub(crate) const ACCEPTED: &str = "helm (accepted)";
@@ -38,6 +38,11 @@ pub fn github_initiator(tag: &str) -> String {
 /// Initiator of a run that Belay began for a registry's tag.
 pub fn registry_initiator(tag: &str) -> String {
     format!("registry {tag}")
+}
+
+/// Whether the initiator of an update to `tag` is the source, and not a person who has chosen it.
+pub fn is_source_initiator(initiator: &str, tag: &str) -> bool {
+    initiator == github_initiator(tag) || initiator == registry_initiator(tag)
 }
 
 /// Message of a Release's `Active`, if its update has passed the gates of a group.
@@ -120,7 +125,6 @@ impl Cause {
 
     /// Derives the cause of a run that has none stored, from the texts that Belay wrote for people.
     pub(crate) fn from_texts(release: &Release, run: &Activation) -> Self {
-        let version = tag(release);
         let began = match run.initiator.as_deref().unwrap_or_default() {
             ACCEPTED => Began::Accepted,
             ACCEPTED_REPOSITORY => Began::AcceptedRepository,
@@ -128,9 +132,7 @@ impl Cause {
             FIRST_PIN => Began::FirstPin,
             RESTORE => Began::Restore,
             REPAIR => Began::Repair,
-            text if text == github_initiator(version) || text == registry_initiator(version) => {
-                Began::Update
-            }
+            text if is_source_initiator(text, tag(release)) => Began::Update,
             _ => Began::Other,
         };
 

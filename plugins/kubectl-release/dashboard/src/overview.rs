@@ -186,15 +186,16 @@ impl TargetRow {
 
         let since = status.and_then(|status| assessment.state.since(status));
         // The page says once, above the rows, that no operator runs.
-        let line = match data.fleet.operators.outage(status) {
-            Some(outage) => assessment.line.trim_end_matches(&outage.description),
-            None => &assessment.line,
+        let line = if data.fleet.operators.outage(status).is_some() {
+            assessment.about_pods.clone().unwrap_or_default()
+        } else {
+            assessment.line()
         };
         Self {
             target: NamespacedName::from_object(&listed.target.value),
             next: next.filter(|next| *next != version),
             version,
-            message: words::sentence(line.trim_end_matches("; ")),
+            message: words::sentence(&line),
             position: order.position(listed, &assessment, options.now),
             since: since.map(|since| Moment::new(since, options)),
             assessment,
@@ -203,7 +204,7 @@ impl TargetRow {
 
     fn from_pipeline(listed: &ListedPipeline, options: &DisplayOptions) -> Self {
         let ListedPipeline { target, active, deploying, assessment } = listed.clone();
-        let message = match assessment.line.as_str() {
+        let message = match assessment.line().as_str() {
             "" => "A pipeline deploys this target.".to_owned(),
             line => words::sentence(line),
         };

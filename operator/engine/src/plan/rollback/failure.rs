@@ -16,7 +16,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::policy::{Obstacle, PolicySteps, Readiness};
 use crate::{
-    advice::rollback_reason,
     history::{
         analysis_failure, false_condition, has_ended, has_failed, is_unavailable,
         is_written_by_other, last_activation, must_roll_back, name, open_activation, rollback_name,
@@ -34,6 +33,7 @@ use crate::{
         findings::{Findings, Stall},
         target_view::Target,
     },
+    stored::rollback_reason::rollback_reason,
     support::time,
 };
 

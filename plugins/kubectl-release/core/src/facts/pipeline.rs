@@ -62,7 +62,8 @@ impl ListedPipeline {
 
         let target =
             NamespacedName { namespace: snapshot.namespace.clone(), name: snapshot.name.clone() };
-        Some(Self { target, active, deploying, assessment: Assessment { state, line, pods: None } })
+        let assessment = Assessment { state, about_pods: None, rest: line, pods: None };
+        Some(Self { target, active, deploying, assessment })
     }
 }
 

@@ -23,6 +23,8 @@ pub struct PodLine {
     pub info: String,
     /// The name of the container that has the problem. `info` then starts with it.
     container: Option<String>,
+    /// What `info` says after that name, if anything.
+    details: Option<String>,
 }
 
 impl PodLine {
@@ -30,10 +32,10 @@ impl PodLine {
     pub fn from_pod(pod: &Pod, followed: &[ContainerName]) -> Self {
         let mut facts = pod_facts(pod);
         put_followed_first(&mut facts.containers, followed);
-        let PodState { icon, status, info } = PodState::from_pod(pod, &facts);
+        let PodState { icon, status, info, details } = PodState::from_pod(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let container = first_problem(&facts).map(|problem| problem.container);
-        Self { name: facts.name, icon, status, created, info, container }
+        Self { name: facts.name, icon, status, created, info, container, details }
     }
 
     /// Whether the pod has a problem that will not go away by itself.
@@ -49,8 +51,7 @@ impl PodLine {
     /// Formats it for a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
     pub fn log_line(&self) -> String {
         if let Some(container) = &self.container
-            && let Some(rest) = self.info.strip_prefix(container)
-            && let Some(details) = rest.strip_prefix(": ")
+            && let Some(details) = &self.details
         {
             return format!("pod {} {container} {}: {details}", self.name, self.status);
         }
@@ -108,11 +109,12 @@ struct PodState {
     icon: Icon,
     status: String,
     info: String,
+    details: Option<String>,
 }
 
 impl PodState {
     fn new(icon: Icon, status: &str, info: String) -> Self {
-        Self { icon, status: status.to_owned(), info }
+        Self { icon, status: status.to_owned(), info, details: None }
     }
 
     fn from_pod(pod: &Pod, facts: &PodFacts) -> Self {
@@ -123,9 +125,11 @@ impl PodState {
             return Self::new(Icon::Bad, "Unschedulable", message.clone());
         }
         if let Some(ContainerProblem { container, reason, details }) = first_problem(facts) {
-            let info =
-                if details.is_empty() { container } else { format!("{container}: {details}") };
-            return Self::new(Icon::Bad, reason, info);
+            if details.is_empty() {
+                return Self::new(Icon::Bad, reason, container);
+            }
+            let info = format!("{container}: {details}");
+            return Self { details: Some(details), ..Self::new(Icon::Bad, reason, info) };
         }
         Self::from_phase(pod, facts)
     }

@@ -15,6 +15,7 @@ use belay_engine::{
         decisions::{Action, Decision},
         held_by::HoldRecord,
         hold_log::LoggedHold,
+        run_causes::Began,
     },
 };
 use jiff::Timestamp;
@@ -42,6 +43,9 @@ pub struct TimelineRow {
     pub event: &'static str,
     pub version: Option<String>,
     pub by: Option<String>,
+    /// Why the run began, if the row is about one.
+    #[serde(skip)]
+    pub began: Option<Began>,
     pub note: Option<String>,
     /// The release notes.
     pub url: Option<String>,
@@ -292,6 +296,7 @@ fn activation_rows(
         event: DEPLOYED,
         version: Some(history::tag(release).to_owned()),
         by: activation.initiator.clone(),
+        began: Some(history::began(release, activation)),
         note: match chosen {
             Some(chosen) => chosen.reason,
             None => approval.map(|approval| format!("approved by {}", approval.by)),
@@ -356,6 +361,7 @@ fn rollback_row(rollback: &Rollback, versions: &BTreeMap<String, String>) -> Opt
         event,
         version: history::to_release_name(rollback).map(version_of),
         by: Some(rollback.spec.initiated_by.principal.clone()),
+        began: None,
         note: if notes.is_empty() { None } else { Some(notes.join("; ")) },
         url: status.deployment_url.clone(),
         object: format!("rollback.belay.dev/{}", rollback.name_any()),

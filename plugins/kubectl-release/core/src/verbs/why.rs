@@ -20,7 +20,7 @@ use crate::{
         last_lines::LastLines,
         pipeline,
         snapshot::Snapshot,
-        state::{FailingMember, State},
+        state::{Assessment, FailingMember, State},
         stopped_helm::StoppedRevision,
         undone::UndoneUpgrade,
     },
@@ -125,7 +125,7 @@ impl WhyReport {
             report.cause = Some(cause.text());
             report.upcoming_action.clone_from(&cause.upcoming_action);
         } else if chain.assessment.state != State::Ready {
-            report.cause = Some(chain.assessment.line);
+            report.cause = Some(chain.assessment.line());
         }
 
         for link in chain.links {
@@ -162,7 +162,8 @@ impl WhyReport {
     ) {
         if snapshot.target().is_some() {
             let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
-            member.assessment.line = snapshot.assess(&prefix, session.out.now()).line;
+            let Assessment { about_pods, rest, .. } = snapshot.assess(&prefix, session.out.now());
+            member.assessment = Assessment { about_pods, rest, ..member.assessment };
 
             let Self { upcoming_action, last_lines, mut next_steps, retry, .. } =
                 Self::from_workload(snapshot, session);

@@ -64,7 +64,7 @@ impl PageInputs<'_> {
             && let Some(member) = FailingMember::find(self.snapshot, state, self.options.now)
         {
             let mut text = DiagnosisText::new(Icon::Bad, member.headline(), self.steps(diagnosis));
-            text.say(&member.assessment.line, said);
+            text.say(&member.assessment.line(), said);
             text.member = Some(NamespacedName { name: member.name, ..self.target_id() });
             return text;
         }
@@ -146,7 +146,7 @@ impl PageInputs<'_> {
         let mut text =
             DiagnosisText::new(state.icon(), heading_of_state(state), self.steps(diagnosis));
         let why = explain_rollback(self.snapshot, members);
-        text.say(why.as_deref().unwrap_or(&assessment.line), said);
+        text.say(why.as_deref().unwrap_or(&assessment.line()), said);
 
         if let Some(Leader { member, .. }) = Leader::find(self.snapshot, members) {
             text.member = Some(NamespacedName { name: member.name.clone(), ..self.target_id() });
@@ -192,7 +192,8 @@ impl PageInputs<'_> {
             warnings.extend(unclear.map(|stuck| stuck.line.clone()));
         }
         // The cause or the line may name the fault, but counts only if the page has shown it.
-        let quoted = diagnosis.cause.iter().map(|cause| &cause.message).chain([&assessment.line]);
+        let line = assessment.line();
+        let quoted = diagnosis.cause.iter().map(|cause| &cause.message).chain([&line]);
         let shown: Vec<_> = quoted.filter(|text| said.has(text)).cloned().collect();
         warnings.extend(diagnosis.pods.fault_missing_from(&shown.join(" ")));
         warnings.extend(diagnosis.doubt_about_block.clone());
@@ -227,19 +228,14 @@ fn is_approval(origin: &CauseOrigin) -> bool {
 }
 
 fn describe_state(diagnosis: &Diagnosis, assessment: &Assessment) -> String {
-    let line = &assessment.line;
+    let line = assessment.line();
     if line.is_empty() {
         return describe_conditions(&diagnosis.state);
     }
 
     // The count adds nothing once the page has said that no pod is ready.
-    if diagnosis.has_no_ready_pod
-        && let Some(count) = assessment.pods
-        && let Some(rest) = line.strip_prefix(&count.to_string())
-    {
-        return rest.trim_start_matches("; ").to_owned();
-    }
-    line.to_owned()
+    let is_count = assessment.about_pods == assessment.pods.map(|pods| pods.to_string());
+    if diagnosis.has_no_ready_pod && is_count { assessment.rest.clone() } else { line }
 }
 
 /// Whether the cause is what gives the target its state. A hold, for example, does not explain why

@@ -115,7 +115,7 @@ impl PageInputs<'_> {
                 by: change
                     .by
                     .as_ref()
-                    .map(|by| describe_initiator(by, version.unwrap_or_default())),
+                    .map(|by| describe_initiator(by, version.unwrap_or_default(), change.began)),
                 link: change.url.as_deref().and_then(web_link),
                 time: Some(Moment::new(change.time, self.options)),
                 button: if is_newest && !is_running { self.rollback_button(version) } else { None },

@@ -9,9 +9,12 @@ use belay_api::{
     values::{NamedValue as _, parse},
 };
 use belay_engine::{
-    advice::{cause_in_reason, failure},
+    advice::failure,
     history::{self, activations, condition, images, last_activation, revision},
-    stored::run_causes::{FIRST_PIN, REPAIR, RESTORE, github_initiator, registry_initiator},
+    stored::{
+        rollback_reason::cause_in_reason,
+        run_causes::{Began, github_initiator, is_source_initiator, registry_initiator},
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -61,8 +64,14 @@ impl HistoryEntry {
             None => version.to_owned(),
         };
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let initiator =
-            last.and_then(|last| last.initiator.clone()).or_else(|| revision_author(release));
+        let activated_by = if let Some(last) = last
+            && let Some(initiator) = &last.initiator
+        {
+            Some(describe_initiator(initiator, version, Some(history::began(release, last))))
+        } else {
+            revision_author(release)
+                .map(|author| describe_initiator(&author, version, Some(Began::Update)))
+        };
 
         Self {
             name: release.metadata.name.clone().unwrap_or_default(),
@@ -74,7 +83,7 @@ impl HistoryEntry {
             is_active: is_active(release),
             time: last.map(|last| last.start_time.0).or(created),
             rollout_duration: last.and_then(|last| rollout_duration(release, last)),
-            activated_by: initiator.map(|initiator| describe_initiator(&initiator, version)),
+            activated_by,
             note: choose_note(release, last, releases, rollbacks),
         }
     }
@@ -139,17 +148,16 @@ fn success_time(release: &Release) -> Option<Timestamp> {
 }
 
 /// Names who activated `version`, in words for people. If Belay did, the stored initiator is the
-/// source or the occasion, such as `GitHub v1.9.2`.
-pub fn describe_initiator(initiator: &str, version: &str) -> String {
-    if initiator == github_initiator(version) || initiator == registry_initiator(version) {
-        return "Belay".to_owned();
-    }
-    match initiator {
-        IMAGE_FIELD_MANAGER => "Belay".to_owned(),
-        FIRST_PIN => "Belay (added the digest)".to_owned(),
-        REPAIR | RESTORE => "Belay (put it back)".to_owned(),
-        other => other.to_owned(),
-    }
+/// source or the occasion, such as `GitHub v1.9.2`. `began` is `None` for anything but a run.
+pub fn describe_initiator(initiator: &str, version: &str, began: Option<Began>) -> String {
+    let name = match began {
+        Some(Began::Update) if is_source_initiator(initiator, version) => "Belay",
+        Some(Began::FirstPin) => "Belay (added the digest)",
+        Some(Began::Repair | Began::Restore) => "Belay (put it back)",
+        _ if initiator == IMAGE_FIELD_MANAGER => "Belay",
+        _ => initiator,
+    };
+    name.to_owned()
 }
 
 /// Returns the source or the person that the Release's version came from.
@@ -213,7 +221,7 @@ fn choose_note(
         return if message.is_empty() { None } else { Some(message.clone()) };
     };
 
-    if let Some(manager) = last.changed_by() {
+    if let Some(manager) = history::changed_by(release, last) {
         return Some(format!("changed by {manager}"));
     }
     if let Some(rollback) = find_activating_rollback(release, last, rollbacks.iter().copied())
@@ -235,13 +243,15 @@ fn choose_note(
     }
 
     // The row names only who began the last activation, so the note names who began the first.
-    let first_initiator = activations(release).first()?.initiator.as_ref()?;
+    let first = activations(release).first()?;
+    let first_initiator = first.initiator.as_ref()?;
     if last.initiator.as_ref() == Some(first_initiator) {
         return None;
     }
+    let began = Some(history::began(release, first));
     Some(format!(
         "set again; first by {}",
-        describe_initiator(first_initiator, history::tag(release))
+        describe_initiator(first_initiator, history::tag(release), began)
     ))
 }
 

@@ -47,6 +47,6 @@ impl FailingMember {
 
 impl fmt::Display for FailingMember {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.headline(), self.assessment.line)
+        write!(f, "{}: {}", self.headline(), self.assessment.line())
     }
 }

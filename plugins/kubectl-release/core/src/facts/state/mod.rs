@@ -125,13 +125,23 @@ impl State {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {
     pub state: State,
-    /// Begins with the cause. It is empty if the state is `Ready`.
-    pub line: String,
+    /// What is wrong with the pods, if the line begins with that.
+    pub about_pods: Option<String>,
+    /// The rest of the line, which may be empty.
+    pub rest: String,
     /// `None` if the workload has no replicas to count, or could not be read.
     pub pods: Option<PodCount>,
 }
 
 impl Assessment {
+    /// Begins with the cause. It is empty if the state is `Ready`.
+    pub fn line(&self) -> String {
+        match &self.about_pods {
+            Some(about_pods) => join(about_pods, &self.rest),
+            None => self.rest.clone(),
+        }
+    }
+
     /// Whether the workload may be down. Such targets come first in a list.
     pub fn has_too_few_pods(&self) -> bool {
         self.state == State::Outage || self.pods.is_some_and(PodCount::are_too_few)
@@ -197,8 +207,8 @@ pub fn assess(readings: &Readings<'_>, now: Timestamp) -> Assessment {
 
     // Without an operator, the status and its notes may be old.
     if let Some(outage) = readings.operator_outage {
-        let line = join(shortage, &outage.description);
-        return Assessment { state: State::Unknown, line, pods };
+        let rest = outage.description.clone();
+        return Assessment { state: State::Unknown, about_pods: shortage, rest, pods };
     }
 
     let (state, text) = state_of_updates(readings, status, &summary, now);
@@ -209,9 +219,10 @@ pub fn assess(readings: &Readings<'_>, now: Timestamp) -> Assessment {
         let notes = [Note::PodProblem, Note::CrashLoop, Note::Outage];
         let noted = notes.into_iter().find_map(|note| note_message(status, note));
         // The operator's own message quotes its note, so that would be said twice.
-        let rest = if noted.is_some_and(|noted| text.contains(noted)) { "" } else { &text };
-        let line = join(seen_cause.or(noted.map(str::to_owned)), rest);
-        return Assessment { state: failing, line, pods };
+        let rest =
+            if noted.is_some_and(|noted| text.contains(noted)) { String::new() } else { text };
+        let about_pods = seen_cause.or(noted.map(str::to_owned));
+        return Assessment { state: failing, about_pods, rest, pods };
     }
 
     let state = match missing {
@@ -219,15 +230,11 @@ pub fn assess(readings: &Readings<'_>, now: Timestamp) -> Assessment {
         Some(_) => state.min(State::PodsMissing),
         None => state,
     };
-    Assessment { state, line: join(shortage, &text), pods }
+    Assessment { state, about_pods: shortage, rest: text, pods }
 }
 
-fn join(cause: Option<String>, rest: &str) -> String {
-    match cause {
-        Some(cause) if rest.is_empty() => cause,
-        Some(cause) => format!("{cause}; {rest}"),
-        None => rest.to_owned(),
-    }
+fn join(cause: &str, rest: &str) -> String {
+    if rest.is_empty() { cause.to_owned() } else { format!("{cause}; {rest}") }
 }
 
 fn noted_failure(status: &TargetStatus, summary: &TargetSummary) -> Option<State> {
@@ -272,7 +279,7 @@ fn state_of_updates(
             let blocked = find_at(is_block).or(find_at(|gate| gate == Gate::WaitingForGroup));
             let why = why.or(blocked.map(describe)).unwrap_or(conditions);
             let next = find_at(asks_for_person).map(describe).unwrap_or_default();
-            return (State::RolledBack, join(Some(why), &next));
+            return (State::RolledBack, join(&why, &next));
         }
         None if summary.is_in_observe_mode() => {}
         Some(TargetReadyReason::Unknown) | None => return (State::Unknown, conditions),

@@ -73,7 +73,7 @@ fn the_status_and_the_counts_decide_the_state(
     let assessment = assessed(&with_pods(&scene, available, wanted));
 
     assert_eq!(assessment.state, state);
-    assert!(assessment.line.starts_with(start_of_line), "{}", assessment.line);
+    assert!(assessment.line().starts_with(start_of_line), "{}", assessment.line());
 }
 
 #[rstest]
@@ -121,7 +121,7 @@ fn a_pod_that_fails_for_a_known_cause_needs_a_person_whatever_else_waits(
     let target = NamespacedName::try_from(snapshot.qualified_name()).unwrap();
     let urgency = Position::new(target, &assessment).urgency;
     assert_eq!((assessment.state, urgency), (State::Failing, Urgency::NeedsAttention));
-    assert!(assessment.line.starts_with("pod cart-1"), "{}", assessment.line);
+    assert!(assessment.line().starts_with("pod cart-1"), "{}", assessment.line());
 }
 
 #[test]

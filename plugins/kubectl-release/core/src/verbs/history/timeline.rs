@@ -162,7 +162,7 @@ fn print_table(
 
     let rows = changes.iter().map(|change| {
         let version = change.version.as_deref().unwrap_or_default();
-        let by = change.by.as_ref().map(|by| describe_initiator(by, version));
+        let by = change.by.as_ref().map(|by| describe_initiator(by, version, change.began));
         let notes: Vec<_> = change.note.iter().cloned().chain(change.describe_end()).collect();
 
         let cells = [

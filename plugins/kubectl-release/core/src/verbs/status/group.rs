@@ -48,7 +48,8 @@ impl TargetView<'_> {
             let message = if is_explained {
                 String::new()
             } else if state.is_about_pods() {
-                note_message(&status, Note::PodProblem).map_or(assessment.line, str::to_owned)
+                note_message(&status, Note::PodProblem)
+                    .map_or_else(|| assessment.line(), str::to_owned)
             } else {
                 describe_member(&status, &summary)
             };

@@ -171,7 +171,7 @@ pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> V
         }
         let first_rollout = describe_incomplete_first_rollout(listed, &summary);
         let assessment = listed.assess(&fleet.operators, options.now);
-        if let Some(text) = first_rollout.or_else(|| describe_pods(assessment, &summary)) {
+        if let Some(text) = first_rollout.or_else(|| describe_pods(&assessment, &summary)) {
             notes.push(format!("{heading} {text}; run: {}", command(NextStep::Why.into())));
         }
         // Without a gate, Belay is unsure which version is next, so none of the above names it.
@@ -198,12 +198,12 @@ fn step_for_approval(listed: &ListedTarget, tag: &str, options: &DisplayOptions)
 
 /// Says what is wrong with the pods, which STATUS may not show. That a rollout lacks as many pods
 /// as its strategy permits is no news.
-fn describe_pods(assessment: Assessment, summary: &TargetSummary) -> Option<String> {
+fn describe_pods(assessment: &Assessment, summary: &TargetSummary) -> Option<String> {
     let is_news = match assessment.state {
         State::PodsMissing => summary.progressing.is_none() || assessment.has_too_few_pods(),
         state => state.is_about_pods(),
     };
-    is_news.then_some(assessment.line)
+    is_news.then(|| assessment.line())
 }
 
 /// Returns all cells of a target's row, including the wide ones.
@@ -246,7 +246,7 @@ pub fn row_cells(fleet: &Fleet, listed: &ListedTarget, options: &DisplayOptions)
     let went_back = assessment.state == State::RolledBack
         || (assessment.state == State::Waiting && listed.details.rollback_cause.is_some());
     let message = match waiting {
-        _ if assessment.state.is_about_pods() || went_back => assessment.line,
+        _ if assessment.state.is_about_pods() || went_back => assessment.line(),
         Some(version) if !summary.is_bad() => version.line,
         _ => summary.sentence(),
     };

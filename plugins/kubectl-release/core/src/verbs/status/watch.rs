@@ -473,7 +473,7 @@ mod tests {
         #[case] state: State,
         #[case] expected: Option<Exit>,
     ) {
-        let assessment = Assessment { state, line: String::new(), pods: None };
+        let assessment = Assessment { state, about_pods: None, rest: String::new(), pods: None };
         let member = FailingMember { name: "worker".to_owned(), assessment };
 
         assert_eq!(end_beside(&member).map(|ending| ending.exit), expected);
