@@ -1,5 +1,5 @@
 //! Polls the tags of image repositories. Each repository has one task, which lists the tags or
-//! reads the digest of a fixed tag. It does so once for each distinct set of credentials, so a
+//! reads the digest of a mutable tag. It does so once for each distinct set of credentials, so a
 //! tenant sees only what its own credentials allow.
 
 mod hints;
@@ -197,9 +197,9 @@ impl TagPoller {
         for (credentials, requests) in self.group_by_credentials(&image, requests).await {
             let mut by_tag: BTreeMap<Option<String>, Vec<TagRequest>> = BTreeMap::new();
             for request in requests {
-                by_tag.entry(request.query.fixed_tag.clone()).or_default().push(request);
+                by_tag.entry(request.query.mutable_tag.clone()).or_default().push(request);
             }
-            // Read the fixed tags first, because listing all tags may take long. The list has the
+            // Read the mutable tags first, because listing all tags may take long. The list has the
             // key `None`, which sorts first, so the order is reversed.
             for (tag, requests) in by_tag.into_iter().rev() {
                 match tag {
@@ -288,12 +288,12 @@ impl TagPoller {
         for request in requests {
             let since = self.first_seen(request, &digest).unwrap_or(now);
             let pin = Pin { digest: digest.clone(), since };
-            let answer = SourceAnswer::from_tags(Versions::from_fixed_tag(tag, pin));
+            let answer = SourceAnswer::from_tags(Versions::from_mutable_tag(tag, pin));
             self.answer_all(std::slice::from_ref(request), &PollAnswer::Known(answer));
         }
     }
 
-    /// Returns when a fixed tag's digest was first seen, if the previous poll already found it.
+    /// Returns when a mutable tag's digest was first seen, if the previous poll already found it.
     fn first_seen(&self, request: &TagRequest, digest: &str) -> Option<Timestamp> {
         let previous = self.answer(request)?;
         let SourceAnswer::Found { releases, .. } = previous.value()? else { return None };
@@ -309,7 +309,7 @@ impl TagPoller {
                 PollAnswer::Known(answer) => Fact::known(answer.clone(), read),
                 PollAnswer::Unknown(why) | PollAnswer::ProxyRefusedPassword(why) => {
                     let repository = &request.query.repository;
-                    let why = match &request.query.fixed_tag {
+                    let why = match &request.query.mutable_tag {
                         Some(tag) => format!("read {repository}:{tag}: {why}"),
                         None => format!("list {repository}: {why}"),
                     };

@@ -36,8 +36,8 @@ pub enum ApplyReason {
     /// A deployment tool has replaced the image of the active Release, or the registry has deleted
     /// the OCI image index that its digest names.
     Repair,
-    /// The pods already run this digest of a fixed tag. It has passed no gate, so the other members
-    /// do not treat it as an update of the group.
+    /// The pods already run this digest of a mutable tag. It has passed no gate, so the other
+    /// members do not treat it as an update of the group.
     FirstPin,
 }
 

@@ -86,10 +86,10 @@ pub(super) async fn releases(
     }
 }
 
-/// Lists a registry's tags, or reads the digest of a fixed tag.
+/// Lists a registry's tags, or reads the digest of a mutable tag.
 pub(super) async fn tags(
     arguments: &cli::Explain,
-    TagQuery { repository, filter, fixed_tag }: TagQuery,
+    TagQuery { repository, filter, mutable_tag }: TagQuery,
     clock: Clock,
 ) -> Result<(ExplainedRepository, Versions)> {
     // The user has named this host on their own machine, so it may have a private address.
@@ -104,11 +104,11 @@ pub(super) async fn tags(
     let image = Image::parse(repository.spelled())?;
 
     let credentials = WorkloadCredentials { pod: Vec::new(), may_use_operator_credentials: true };
-    let (outcome, secret_name) = if let Some(tag) = &fixed_tag {
+    let (outcome, secret_name) = if let Some(tag) = &mutable_tag {
         let result = registry.poll_digest(&image.with_tag(tag), credentials).await;
         let CredentialResult { outcome, secret_name } = result?;
         let to_versions =
-            |digest| Versions::from_fixed_tag(tag, Pin { digest, since: clock.now() });
+            |digest| Versions::from_mutable_tag(tag, Pin { digest, since: clock.now() });
         (outcome.map(|digest| digest.map(to_versions)), secret_name)
     } else {
         let result = registry.list_tags(&image, credentials, &[filter]).await;
@@ -119,7 +119,7 @@ pub(super) async fn tags(
 
     let anonymous = secret_name.is_none();
     let hint = if anonymous { " without --registry-credentials-file" } else { "" };
-    let missing = if fixed_tag.is_some() { "tag" } else { "repository" };
+    let missing = if mutable_tag.is_some() { "tag" } else { "repository" };
     let versions = match outcome {
         Ok(Some(versions)) => Ok(versions),
         Ok(None) => Err(anyhow!("the registry has no such {missing}")),

@@ -52,8 +52,9 @@ impl Operator {
             }
             Some(SourceQuery::Tags(mut query)) => {
                 // The highest tags may have no usable image, so the filter keeps more tags as
-                // more images are checked. A fixed tag needs no list of tags, and so no spare ones.
-                let checked_images = if query.fixed_tag.is_some() {
+                // more images are checked. A mutable tag needs no list of tags, and so no spare
+                // ones.
+                let checked_images = if query.mutable_tag.is_some() {
                     0
                 } else {
                     self.memory

@@ -28,7 +28,7 @@ pub(super) fn states(target: &Target<'_>) -> BTreeMap<String, ApprovalState> {
     // Only the gates for an approval, a window and a freeze read these states.
     if target.settings.may_have_waiting_releases() || target.settings.is_frozen {
         let approved_in_group = target.group.approvals.keys().map(String::as_str);
-        let pinned = target.fixed_tag_version().map(|(version, _)| version.tag.as_str());
+        let pinned = target.mutable_tag_version().map(|(version, _)| version.tag.as_str());
         for version in approved_in_group.chain(pinned) {
             by_version.insert(version.to_owned(), version_state(target, version, None));
         }
@@ -79,7 +79,7 @@ fn group_approval(
 /// Why an approval that somebody has given does not count for a version. `None` if there was none.
 fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Option<String> {
     let prefix = &target.operator.prefix;
-    // Only a fixed tag can overtake an approval, and it lists only the digest that it points to
+    // Only a mutable tag can overtake an approval, and it lists only the digest that it points to
     // now. So no other version gets this reason.
     if target.listed_version(version).is_some()
         && let Some((earlier, Approved { by, .. })) = overtaken_approval(target)
@@ -102,10 +102,10 @@ fn why_void(target: &Target<'_>, version: &str, release: Option<&Release>) -> Op
     Some(format!("the approval by {} was for {subject}", approved.by))
 }
 
-/// The newest approved Release of a fixed tag that never started, because a later push moved the
+/// The newest approved Release of a mutable tag that never started, because a later push moved the
 /// tag to another digest first. Returns that Release and its approval.
 fn overtaken_approval<'a>(target: &Target<'a>) -> Option<(&'a Release, Approved)> {
-    let (current, _) = target.fixed_tag_version()?;
+    let (current, _) = target.mutable_tag_version()?;
     let active_since = open_activation(target.active?)?.start_time.0;
 
     target
@@ -179,7 +179,7 @@ pub(super) fn is_needed(target: &Target<'_>, release: &Release) -> bool {
 /// Whether an update could still go to this version.
 ///
 /// An update never goes to a lower version. Digests have no order, so a digest counts while the
-/// fixed tag points to it, or while the source has not answered.
+/// mutable tag points to it, or while the source has not answered.
 fn may_be_deployed(target: &Target<'_>, version: &str) -> bool {
     if VersionId::from(version).is_digest() {
         return target.versions().is_none_or(|versions| versions.get(version).is_some());

@@ -90,7 +90,7 @@ fn plan_target(
 ) -> ControlFlow<Plan, Plan> {
     let mut target = admit::admit(observed, settings, now)?;
 
-    // If the fixed tag points to a rebuild of a known image, all stages treat it as that image.
+    // If the mutable tag points to a rebuild of a known image, all stages treat it as that image.
     let rebuild = rebuild::find(&target);
     target.rebuild = rebuild.as_ref();
 

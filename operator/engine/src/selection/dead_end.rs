@@ -100,7 +100,7 @@ impl Gates<'_> {
         )
     }
 
-    /// Tells the user how to follow `tag` as a fixed tag.
+    /// Tells the user how to follow `tag` as a mutable tag.
     pub(super) fn how_to_follow(&self, tag: &str) -> String {
         let settings = self.settings;
         let rules = [

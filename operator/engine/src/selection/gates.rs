@@ -49,7 +49,7 @@ impl<'a> Ranked<'a> {
         settings: &TargetSettings,
         allowed: Option<&str>,
     ) -> Self {
-        // The digest of a fixed tag can always follow the running one.
+        // The digest of a mutable tag can always follow the running one.
         if let Some(pinned_tag) = release.pinned_tag() {
             let rank = Rank::from_undated_tag(&release.tag, &settings.tag_pattern);
             return Self { release, mismatch: None, rank, image_tag: Some(pinned_tag) };
@@ -239,7 +239,7 @@ impl Gates<'_> {
             _ => {}
         }
 
-        // The current digest of a fixed tag is always the next version. And with a range, any
+        // The current digest of a mutable tag is always the next version. And with a range, any
         // version is an update from a running tag that has no version.
         if candidate.rank.is_digest()
             || (self.settings.range.is_some() && running.version.is_none())

@@ -61,12 +61,12 @@ pub struct ListedVersion {
     /// The commit of its tag. It is read only if `tag-template` needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
-    /// Set for the digest of a fixed tag.
+    /// Set for the digest of a mutable tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pin: Option<Box<Pin>>,
 }
 
-/// The digest that a fixed tag names.
+/// The digest that a mutable tag names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pin {
     pub digest: String,
@@ -76,7 +76,8 @@ pub struct Pin {
 }
 
 impl ListedVersion {
-    /// For a fixed tag, `TAG@DIGEST` with the full digest, as it is written in the image reference.
+    /// For a mutable tag, `TAG@DIGEST` with the full digest, as it is written in the image
+    /// reference.
     pub(crate) fn pinned_tag(&self) -> Option<String> {
         if !has_digest(&self.tag) {
             return None;
@@ -101,8 +102,8 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The only version of a fixed tag: the digest that it names.
-    pub fn from_fixed_tag(tag: &str, pin: Pin) -> Self {
+    /// The only version of a mutable tag: the digest that it names.
+    pub fn from_mutable_tag(tag: &str, pin: Pin) -> Self {
         let Some(tag) = VersionId::pinned(tag, &pin.digest) else { return Self::default() };
         let version = ListedVersion { tag, pin: Some(pin.into()), ..ListedVersion::default() };
         Self { items: vec![version], ..Self::default() }
@@ -128,7 +129,7 @@ impl Versions {
         Self { latest: latest.map(|listed| listed.tag.to_string()), items, truncated: false }
     }
 
-    /// The version that a fixed tag names, with its digest.
+    /// The version that a mutable tag names, with its digest.
     pub fn pinned(&self) -> Option<(&ListedVersion, &Pin)> {
         let version = self.items.first()?;
         Some((version, version.pin.as_ref()?))
@@ -149,7 +150,7 @@ impl Versions {
 pub struct Candidate {
     pub tag: VersionId,
     pub rank: Rank,
-    /// The tag of its image. A fixed tag has its whole digest here. It is empty if the gate is
+    /// The tag of its image. A mutable tag has its whole digest here. It is empty if the gate is
     /// `Pattern` or `InvalidTag`.
     pub image_tag: String,
     /// The gate that stops it.

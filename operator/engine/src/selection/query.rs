@@ -69,7 +69,7 @@ pub struct TagQuery {
     pub repository: Repository,
     pub filter: TagFilter,
     /// If set, only the digest of this tag is needed, and no list.
-    pub fixed_tag: Option<String>,
+    pub mutable_tag: Option<String>,
 }
 
 /// The parts of a repository that must be read.
@@ -183,12 +183,12 @@ impl SourceQuery {
             Source::Registry(repository) => Self::Tags(TagQuery {
                 repository: repository.clone(),
                 filter: tag_filter(releases, live_image, settings, &target),
-                fixed_tag: None,
+                mutable_tag: None,
             }),
-            Source::FixedTag(repository, tag) => Self::Tags(TagQuery {
+            Source::MutableTag(repository, tag) => Self::Tags(TagQuery {
                 repository: repository.clone(),
                 filter: TagFilter::default(),
-                fixed_tag: Some(tag.clone()),
+                mutable_tag: Some(tag.clone()),
             }),
         };
         Some(query)

@@ -74,7 +74,7 @@ impl RunningVersion {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
 
-        if settings.repo.fixed_tag().is_some() {
+        if settings.repo.mutable_tag().is_some() {
             let tag = running.release_tag.or(running.image_tag);
             let rank = Rank::from_undated_tag(tag.unwrap_or_default(), pattern);
             let form = TagForm::for_image_tags(settings);

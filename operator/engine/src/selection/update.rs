@@ -34,7 +34,7 @@ pub fn has_update(
 
     let live = target.containers.first().and_then(|name| workload.image(name));
     let live = live.and_then(|image| image.parse::<ImageRef>().ok());
-    // For a fixed tag, the running version is the digest that the image is pinned to.
+    // For a mutable tag, the running version is the digest that the image is pinned to.
     let pinned_version = live.as_ref().and_then(|image| target.repo.pinned_version(image));
     let running = RunningImage {
         release_tag: pinned_version.as_deref(),

@@ -29,7 +29,7 @@ pub struct Digests {
     /// the tag's digest.
     #[serde(rename = "ran", skip_serializing_if = "BTreeMap::is_empty")]
     pub from_pods: BTreeMap<String, String>,
-    /// For a fixed tag: the platforms of the nodes that its image lacks. An empty list means that
+    /// For a mutable tag: the platforms of the nodes that its image lacks. An empty list means that
     /// it lacks none, and `None` that the registry had not said.
     #[serde(rename = "lacks", skip_serializing_if = "Option::is_none")]
     pub missing_platforms: Option<Vec<String>>,

@@ -12,7 +12,7 @@ pub(crate) const MAX_DIGESTS: usize = 100;
 #[serde(default)]
 pub struct Sightings {
     pub(crate) tags: Vec<Sighting>,
-    /// How many times in a row a fixed tag has moved on before its digest reached `min-age`.
+    /// How many times in a row a mutable tag has moved on before its digest reached `min-age`.
     #[serde(rename = "outrun")]
     pub(crate) early_moves: u32,
 }
@@ -20,7 +20,7 @@ pub struct Sightings {
 /// Since when Belay has seen a tag with these digests.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sighting {
-    /// For a fixed tag, this includes the digest: `main@sha256:4f1c9a2b3d5e`. So each push is
+    /// For a mutable tag, this includes the digest: `main@sha256:4f1c9a2b3d5e`. So each push is
     /// another tag here, and the one before it is gone.
     pub(crate) tag: String,
     /// One for each image that the tag would deploy.

@@ -63,7 +63,7 @@ impl World {
             && self.truth.proven.contains(version)
             && !self.blocks(version)
             && can_start(version)
-            && (can_start("1.0.0") || self.fixed_tag.is_some())
+            && (can_start("1.0.0") || self.mutable_tag.is_some())
             && self.trouble.is_empty()
             && !self.has_no_room
             && !self.deployment.paused
@@ -194,7 +194,7 @@ impl Sequence {
         member.cover(&format!("accident {accident:?}"));
         match accident {
             // A group would follow its member to the accepted version.
-            Accident::Accepted if !is_group && member.fixed_tag.is_none() => {
+            Accident::Accepted if !is_group && member.mutable_tag.is_none() => {
                 let accepted = member.image_of("9.0.0");
                 member.registry.insert(image("9.0.0"));
                 member.mark(Some(&accepted));

@@ -36,7 +36,7 @@ impl World {
         self.deployment.created =
             if first.target().is_some() { first.now } else { first.deployment.created };
         self.github.clone_from(&first.github);
-        self.fixed_tag.clone_from(&first.fixed_tag);
+        self.mutable_tag.clone_from(&first.mutable_tag);
         self.registry.clone_from(&first.registry);
         self.pushed.clone_from(&first.pushed);
         self.cached.clone_from(&first.cached);
@@ -105,7 +105,7 @@ impl World {
         }
     }
 
-    /// Deletes an image as the registry's cleanup does, unless the fixed tag points to it.
+    /// Deletes an image as the registry's cleanup does, unless the mutable tag points to it.
     pub(crate) fn delete_image(&mut self, version: &str) {
         if self.named_version().as_deref() != Some(version) {
             self.log(|| format!("the registry deletes {version}"));
@@ -169,7 +169,7 @@ impl World {
     }
 
     fn runs_no_version(&self) -> bool {
-        self.fixed_tag.is_none() && crate::world::number_of(self.image()).is_none()
+        self.mutable_tag.is_none() && crate::world::number_of(self.image()).is_none()
     }
 
     fn person_edits(&mut self) {

@@ -55,7 +55,11 @@ impl Namespace {
         let request = DeployRequest {
             id: format!("{}-{}", named.name(), named.version),
             target: named.name().to_owned(),
-            tag: if named.fixed_tag.is_some() { named.tag_of(version) } else { version.to_owned() },
+            tag: if named.mutable_tag.is_some() {
+                named.tag_of(version)
+            } else {
+                version.to_owned()
+            },
             uid: String::new(),
             time: at(named.now),
             by: "ann".to_owned(),

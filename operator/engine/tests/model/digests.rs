@@ -1,5 +1,5 @@
-//! Worlds that follow a fixed tag. Each digest encodes a version number, so that its pods behave as
-//! they do for that version.
+//! Worlds that follow a mutable tag. Each digest encodes a version number, so that its pods behave
+//! as they do for that version.
 
 use std::collections::BTreeSet;
 
@@ -49,8 +49,8 @@ pub(crate) fn version_in(image: &str) -> Option<String> {
 }
 
 impl World {
-    /// Turns a new world into one whose chart names the fixed tag.
-    pub(crate) fn follow_fixed_tag(&mut self) {
+    /// Turns a new world into one whose chart names the mutable tag.
+    pub(crate) fn follow_mutable_tag(&mut self) {
         self.annotate("repo", Some(&format!("oci://{REPOSITORY}:{TAG}")));
         self.annotate("range", None);
         self.github.clear();
@@ -79,7 +79,7 @@ impl World {
 
     /// Builds the tag's version again, which gives a new index of the same manifests.
     pub(crate) fn rebuild(&mut self) {
-        let (Some(pin), Some(version)) = (&self.fixed_tag, self.named_version()) else { return };
+        let (Some(pin), Some(version)) = (&self.mutable_tag, self.named_version()) else { return };
         self.cleanup.dropped.extend(self.cleanup.drops_old_digests.then(|| pin.digest.clone()));
         self.cleanup.rebuilds += 1;
         self.move_tag(format!(
@@ -92,13 +92,13 @@ impl World {
 
     fn move_tag(&mut self, digest: String) {
         let pin = Pin { digest, since: at(self.now) };
-        self.github.extend(Versions::from_fixed_tag(TAG, pin.clone()).items);
-        self.fixed_tag = Some(pin);
+        self.github.extend(Versions::from_mutable_tag(TAG, pin.clone()).items);
+        self.mutable_tag = Some(pin);
     }
 
-    /// The version that the fixed tag names.
+    /// The version that the mutable tag names.
     pub(crate) fn named_version(&self) -> Option<String> {
-        version_in(&format!("@{}", self.fixed_tag.as_ref()?.digest))
+        version_in(&format!("@{}", self.mutable_tag.as_ref()?.digest))
     }
 
     /// The registry's answer for an image with a version's digest.
@@ -148,7 +148,7 @@ impl World {
 
     /// The name that Belay gives a version.
     pub(crate) fn tag_of(&self, version: &str) -> String {
-        match &self.fixed_tag {
+        match &self.mutable_tag {
             Some(pin) => {
                 if let Some(release) = self.release_of(version) {
                     return tag(release).to_owned();
@@ -163,13 +163,13 @@ impl World {
     }
 
     pub(crate) fn show_digest(&mut self, pin: Pin) {
-        let answer = SourceAnswer::from_tags(Versions::from_fixed_tag(TAG, pin));
+        let answer = SourceAnswer::from_tags(Versions::from_mutable_tag(TAG, pin));
         self.observed.source = Fact::known(answer, at(self.now));
     }
 
     /// What a chart or a person writes for a version. The chart's own is 1.0.0.
     pub(crate) fn image_of(&self, version: &str) -> String {
-        match (&self.fixed_tag, version) {
+        match (&self.mutable_tag, version) {
             (None, _) => format!("{REPOSITORY}:{version}"),
             (Some(_), "1.0.0" | TAG) => bare_image(),
             (Some(_), _) => format!("{}@{}", bare_image(), digest_of(version)),
@@ -178,7 +178,7 @@ impl World {
 
     /// The image that a node gets now.
     pub(crate) fn pull(&self, image: &str) -> String {
-        match &self.fixed_tag {
+        match &self.mutable_tag {
             Some(pin) if !image.contains('@') => {
                 let cached = self.cached.as_deref().map(digest_of);
                 format!("{image}@{}", cached.as_ref().unwrap_or(&pin.digest))
@@ -213,7 +213,7 @@ impl World {
                 rollback.spec.force && rollback.spec.to_release_ref.name == intent.release
             });
 
-        if self.fixed_tag.is_none() || is_forced || (is_pinned && is_known) {
+        if self.mutable_tag.is_none() || is_forced || (is_pinned && is_known) {
             return Ok(());
         }
         Err(format!("no digest of the tag: {intent:?}"))

@@ -117,8 +117,11 @@ impl Namespace {
                 self.allow(index, version, &tag)?;
             }
             Verb::Deploy(version) => {
-                let typed =
-                    if own.fixed_tag.is_some() { own.tag_of(version) } else { version.to_owned() };
+                let typed = if own.mutable_tag.is_some() {
+                    own.tag_of(version)
+                } else {
+                    version.to_owned()
+                };
                 for member in group.iter().map(|member| &self.members[*member]) {
                     let choice = foresee_deploy(&member.observed, &member.settings, now, &typed);
                     (!choice.ok()?.images.is_empty()).then_some(())?;

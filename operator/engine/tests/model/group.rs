@@ -264,7 +264,7 @@ fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
 fn a_group_takes_the_digest_that_was_migrated_and_returns_from_one_that_crashes(
     #[values(false, searches(true))] is_crashing: bool,
 ) {
-    let mut group = Group { is_crashing, ..Group::migrating_with(World::follow_fixed_tag) };
+    let mut group = Group { is_crashing, ..Group::migrating_with(World::follow_mutable_tag) };
     group.members[JOBS].crashing.insert(image("1.2.0"));
     group.publish("1.1.0");
     group.work(10).unwrap();
@@ -280,7 +280,7 @@ fn a_group_takes_the_digest_that_was_migrated_and_returns_from_one_that_crashes(
 #[test]
 fn members_that_follow_different_repositories_do_not_move() {
     let mut group = Group::with(|member| {
-        member.follow_fixed_tag();
+        member.follow_mutable_tag();
         if member.name() == "jobs" {
             member.write_image("helm", "ghcr.io/acme/jobs:main");
         }
@@ -659,7 +659,7 @@ fn a_group_that_has_begun_finishes_outside_its_window(
 
 /// Healthy on the third of three digests, while a fourth waits for its approval.
 fn waiting_group() -> Group {
-    let mut group = Group::with(World::follow_fixed_tag);
+    let mut group = Group::with(World::follow_mutable_tag);
     for version in ["1.1.0", "1.2.0"] {
         group.publish(version);
         group.work(200).unwrap();
@@ -674,8 +674,8 @@ impl Group {
     fn gain_member(&mut self) {
         let mut new = member("mailer", WorkloadKind::Deployment);
         new.deployment.pods.clear();
-        if self.members[WEB].fixed_tag.is_some() {
-            new.follow_fixed_tag();
+        if self.members[WEB].mutable_tag.is_some() {
+            new.follow_mutable_tag();
         }
         new.install_beside(&self.members[WEB]);
         self.members.push(new);
@@ -739,7 +739,7 @@ fn a_push_completes_a_failed_rollback_and_the_next_goes_further_back(
     #[case] members: usize,
     #[case] next: usize,
 ) {
-    let mut group = Group::with(World::follow_fixed_tag);
+    let mut group = Group::with(World::follow_mutable_tag);
     group.members.truncate(members);
     for version in ["1.1.0", "1.2.0", "1.3.0"] {
         group.publish(version);

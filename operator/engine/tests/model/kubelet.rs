@@ -71,7 +71,7 @@ impl LocalFault {
 pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) images: Vec<String>,
-    /// The same images, with the digest that a fixed tag had when the pod was created.
+    /// The same images, with the digest that a mutable tag had when the pod was created.
     pub(crate) pulled: Vec<String>,
     pub(crate) env: u32,
     pub(crate) created: i64,

@@ -67,7 +67,7 @@ impl Namespace {
         self.members.iter_mut().for_each(|member| member.annotate(name, value));
     }
 
-    /// Rebuilds the image of the fixed tag. Belay can recognise a rebuild only if it has had the
+    /// Rebuilds the image of the mutable tag. Belay can recognise a rebuild only if it has had the
     /// time to store the first build as a Release.
     pub(crate) fn rebuild(&mut self) {
         let version = self.members[0].named_version().unwrap();

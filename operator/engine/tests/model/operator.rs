@@ -41,7 +41,7 @@ impl World {
         self.reconciles += 1;
         self.show_workload();
         self.show_claims();
-        if self.fixed_tag.is_some() {
+        if self.mutable_tag.is_some() {
             self.show_source();
         } else if self.follows_registry() {
             self.update_shortlist();

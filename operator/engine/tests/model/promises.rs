@@ -95,9 +95,9 @@ pub(crate) fn number(release: &Release) -> Option<String> {
 }
 
 impl World {
-    /// Whether a container names the fixed tag without a digest.
+    /// Whether a container names the mutable tag without a digest.
     pub(crate) fn is_bare(&self) -> bool {
-        self.fixed_tag.is_some()
+        self.mutable_tag.is_some()
             && self.deployment.containers.iter().any(|container| !container.image.contains('@'))
     }
 
@@ -131,7 +131,7 @@ impl World {
             Some(tag) if ODD_TAGS.contains(&tag.as_str()) => minor(LAST_VERSION),
             running => running.and_then(|running| minor(&running)),
         };
-        let is_patch = self.fixed_tag.is_none() && running == minor(version);
+        let is_patch = self.mutable_tag.is_none() && running == minor(version);
         self.annotation("approval").is_some_and(|size| size == "all" || !is_patch)
     }
 
@@ -349,7 +349,7 @@ impl Namespace {
                 self.peers(index)
                     .any(|peer| peer.blocks(version) && !is_allowed(peer) && !peer.runs(version))
                     && !self.peers(index).any(|peer| peer.runs(version))
-                    && (member.fixed_tag.is_none() || !self.has_two_names(index, version))
+                    && (member.mutable_tag.is_none() || !self.has_two_names(index, version))
                     && !is_forced,
                 "a member has blocked it",
             ),
@@ -382,7 +382,7 @@ impl Namespace {
 
         let approvals = || self.group(index).filter_map(|peer| peer.past.approved.get(version));
         let is_proven = self.group(index).any(|peer| peer.past.updated_to.contains(version))
-            || member.past.ran.contains(version) && member.fixed_tag.is_none();
+            || member.past.ran.contains(version) && member.mutable_tag.is_none();
         if self.is_frozen && !is_forced {
             Err("the namespace is frozen")
         } else if choice.is_some() {
@@ -447,7 +447,7 @@ impl Namespace {
             && newcomer != version
             && matches!(intent.reason, ApplyReason::Restore | ApplyReason::Repair)
         {
-            if member.fixed_tag.is_none() {
+            if member.mutable_tag.is_none() {
                 member.past.history.retain(|ran| *ran != newcomer);
             } else {
                 member.past.displaced.insert(newcomer);
@@ -524,7 +524,7 @@ impl Namespace {
             let member = &mut self.members[index];
             let has_followed =
                 after.is_some_and(|run| run.initiator.as_deref() == Some("group shop"));
-            if has_followed && before.is_none() && member.fixed_tag.is_some() {
+            if has_followed && before.is_none() && member.mutable_tag.is_some() {
                 member.past.history = vec![version.clone()];
             }
         }
@@ -549,7 +549,7 @@ impl Namespace {
         let has_blocked =
             member.past.history.last().and_then(|last| block(member.release_of(last)?));
         let has_blocked = has_blocked.is_some_and(|block| block.is_in_effect_at(at(member.now)));
-        let has_no_order = member.fixed_tag.is_some();
+        let has_no_order = member.mutable_tag.is_some();
         let past = &mut member.past;
 
         let applied = past.applied.take().filter(|(applied, _)| applied == version);
@@ -633,7 +633,7 @@ impl Namespace {
         let [.., before, running] = &member.past.history[..] else { return None };
         let is_left = |world: &World| world.blocks(before) || world.past.left.contains(before);
         let is_way_back = member.active().and_then(number).as_ref() == Some(running)
-            && (member.fixed_tag.is_some() || before < running)
+            && (member.mutable_tag.is_some() || before < running)
             && member.truth.proven.contains(before)
             && !member.past.displaced.contains(before)
             && !self.group(index).any(is_left);

@@ -43,7 +43,7 @@ const NEXT_PATCH: &str = "4.0.1";
 pub(crate) enum Feature {
     GitHub,
     Tags,
-    FixedTag,
+    MutableTag,
     Alone,
     Group,
     Migration,
@@ -84,7 +84,7 @@ impl Feature {
     pub(crate) const ALL: [Self; 37] = [
         Self::GitHub,
         Self::Tags,
-        Self::FixedTag,
+        Self::MutableTag,
         Self::Alone,
         Self::Group,
         Self::Migration,
@@ -128,7 +128,7 @@ impl Feature {
             (
                 Self::GitHub | Self::Tags,
                 Self::Tags
-                    | Self::FixedTag
+                    | Self::MutableTag
                     | Self::OldImageOnNode
                     | Self::RegistryDrops
                     | Self::Rebuilt
@@ -171,7 +171,7 @@ impl Sequence {
     pub(crate) fn new(seed: u64, is_calm: bool, is_verbose: bool) -> Self {
         let mut rng = Rng::new(seed);
         let mut features = BTreeSet::from([
-            *rng.pick(&[Feature::GitHub, Feature::Tags, Feature::FixedTag, Feature::FixedTag]),
+            *rng.pick(&[Feature::GitHub, Feature::Tags, Feature::MutableTag, Feature::MutableTag]),
             *rng.pick(&[Feature::Alone, Feature::Group]),
         ]);
         let optional = [
@@ -187,7 +187,7 @@ impl Sequence {
                 features.insert(feature);
             }
         }
-        if features.contains(&Feature::FixedTag) && rng.roll(4) == 0 {
+        if features.contains(&Feature::MutableTag) && rng.roll(4) == 0 {
             features.insert(Feature::RegistryDrops);
         }
 
@@ -207,7 +207,7 @@ impl Sequence {
                     features.insert(feature);
                 }
             }
-            if !features.contains(&Feature::FixedTag) {
+            if !features.contains(&Feature::MutableTag) {
                 approval = *rng.pick(&["all", "minor"]);
             }
         }
@@ -293,8 +293,8 @@ impl Sequence {
         world.vary();
         world.annotate("target", Some(name));
 
-        if self.has(Feature::FixedTag) {
-            world.follow_fixed_tag();
+        if self.has(Feature::MutableTag) {
+            world.follow_mutable_tag();
             world.cleanup.drops_old_digests = self.has(Feature::RegistryDrops);
             world.cleanup.keeps_indexes = !world.cleanup.drops_old_digests && self.rng.roll(2) == 0;
             // Enable polls of the running digest only where they matter, because they slow a
@@ -591,7 +591,7 @@ impl Sequence {
 
     fn change_cluster(&mut self, index: usize) -> Result<(), String> {
         let is_group = self.has(Feature::Group);
-        let is_fixed = self.has(Feature::FixedTag);
+        let is_mutable_tag = self.has(Feature::MutableTag);
         let member = &mut self.shop.members[index];
         let versions: Vec<_> = member.pushed.keys().cloned().collect();
         let version = self.rng.pick(&versions).clone();
@@ -617,7 +617,7 @@ impl Sequence {
                 self.shop.set_time(self.shop.members[index].now);
                 self.reach(Feature::Recreated, index);
             }
-            6 if is_fixed => {
+            6 if is_mutable_tag => {
                 self.shop
                     .members
                     .iter_mut()
@@ -637,7 +637,7 @@ impl Sequence {
                 member.drain_or_add_node();
                 self.reach(Feature::NoRoom, index);
             }
-            11 | 12 if is_fixed => {
+            11 | 12 if is_mutable_tag => {
                 self.shop.rebuild();
                 self.reach(Feature::Rebuilt, index);
             }
@@ -757,7 +757,7 @@ impl Sequence {
             self.shop.members[index].mend();
         }
 
-        let range = (!self.has(Feature::FixedTag)).then_some(">=1");
+        let range = (!self.has(Feature::MutableTag)).then_some(">=1");
         self.shop.annotate(SHARED[0], range);
         if self.uses_manual_mode {
             self.shop.annotate("mode", None);
@@ -767,7 +767,7 @@ impl Sequence {
 
     /// People deploy a few tags that are no releases, some of which crash or are rolled back.
     fn deploy_odd_tags(&mut self) -> Result<(), String> {
-        if self.has(Feature::FixedTag) {
+        if self.has(Feature::MutableTag) {
             return Ok(());
         }
 

@@ -139,7 +139,7 @@ impl World {
             .containers
             .iter()
             .filter(|container| container.owners.contains_key("kubectl-edit"));
-        let agrees = self.fixed_tag.is_some()
+        let agrees = self.mutable_tag.is_some()
             && edited.all(|container| container.image == intent.images[0].image);
         // The first image without Belay's annotation is also what `kubectl rollout undo` leaves.
         let is_like_undo = deployment.release.is_none() && self.runs("1.0.0");
@@ -168,7 +168,7 @@ impl World {
                     && !self.is_refused(&live)
             })
         };
-        if self.fixed_tag.is_none() && deployment.containers.iter().all(is_lower) {
+        if self.mutable_tag.is_none() && deployment.containers.iter().all(is_lower) {
             return violation("a lower version without a Rollback");
         }
 

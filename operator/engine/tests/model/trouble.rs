@@ -38,7 +38,7 @@ impl Namespace {
     /// 1.0.0 is pinned, and the digest of 1.1.0 waits because of this annotation.
     fn with_waiting_digest(key: &str, value: &str) -> Self {
         let mut web = world(&[(key, value)]);
-        web.follow_fixed_tag();
+        web.follow_mutable_tag();
         let mut shop = Self { members: vec![web], ..Self::default() };
         shop.work(HOUR).unwrap();
         shop.publish("1.1.0");
@@ -230,7 +230,7 @@ fn a_digest_is_checked_again_once_its_tag_has_moved() {
     shop.approve(0, 0, false);
     shop.work(0).unwrap();
     let web = shop.web();
-    assert!(web.image().ends_with(&web.fixed_tag.as_ref().unwrap().digest), "{}", web.image());
+    assert!(web.image().ends_with(&web.mutable_tag.as_ref().unwrap().digest), "{}", web.image());
 }
 
 #[test]

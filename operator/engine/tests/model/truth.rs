@@ -230,7 +230,7 @@ impl Namespace {
         let Some(way_back) = self.way_back(index) else { return Ok(()) };
         // Another member's rollback from the running digest may have skipped this one on purpose.
         let running = number_of(member.image()).unwrap_or_default();
-        if member.fixed_tag.is_some() && self.peers(index).any(|peer| peer.blocks(&running)) {
+        if member.mutable_tag.is_some() && self.peers(index).any(|peer| peer.blocks(&running)) {
             return Ok(());
         }
 

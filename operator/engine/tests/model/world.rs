@@ -34,8 +34,8 @@ pub(crate) const US: &str = "belay-operator";
 pub(crate) const START: i64 = 1_800_000_000;
 const MIRROR: &str = "mirror.local/acme/web";
 
-/// Returns the image reference without mirror host or digest. For a fixed tag, returns the image of
-/// the version that the digest encodes.
+/// Returns the image reference without mirror host or digest. For a mutable tag, returns the image
+/// of the version that the digest encodes.
 pub(crate) fn origin(image: &str) -> String {
     if let Some(version) = version_in(image) {
         return format!("{REPOSITORY}:{version}");
@@ -107,15 +107,15 @@ pub(crate) struct World {
     /// The filter with which the registry's tags were last listed.
     filter: Option<TagFilter>,
     pub(crate) registry: BTreeSet<String>,
-    /// The digest that the fixed tag points to, if the workload follows one.
-    pub(crate) fixed_tag: Option<Pin>,
+    /// The digest that the mutable tag points to, if the workload follows one.
+    pub(crate) mutable_tag: Option<Pin>,
     /// The version that the tag `latest` points to, if the chart names that tag.
     pub(crate) latest: Option<String>,
     pub(crate) cleanup: RegistryCleanup,
     /// When each version was first published.
     pub(crate) pushed: BTreeMap<String, i64>,
     pub(crate) was_deleted: BTreeSet<String>,
-    /// The version that a node has cached for the fixed tag, and starts without asking the
+    /// The version that a node has cached for the mutable tag, and starts without asking the
     /// registry.
     pub(crate) cached: Option<String>,
     /// Whether new pods find no node.
@@ -216,7 +216,7 @@ impl World {
             github: Vec::new(),
             filter: None,
             registry: BTreeSet::new(),
-            fixed_tag: None,
+            mutable_tag: None,
             latest: None,
             cleanup: RegistryCleanup::default(),
             pushed: BTreeMap::new(),
@@ -298,7 +298,7 @@ impl World {
     }
 
     pub(crate) fn publish(&mut self, version: &str, has_image: bool) {
-        if self.fixed_tag.is_some() {
+        if self.mutable_tag.is_some() {
             return self.push(version);
         }
 
@@ -366,7 +366,7 @@ impl World {
             return;
         }
 
-        if let Some(pin) = self.fixed_tag.clone() {
+        if let Some(pin) = self.mutable_tag.clone() {
             return self.show_digest(pin);
         }
         if self.follows_registry() {

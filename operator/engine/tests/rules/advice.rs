@@ -95,14 +95,14 @@ impl Story {
         self.case.registry.extend([tag, &pinned].map(|name| (image(name), answer.clone())));
 
         let now = at(self.case.now);
-        let versions = Versions::from_fixed_tag(tag, Pin { digest, since: now });
+        let versions = Versions::from_mutable_tag(tag, Pin { digest, since: now });
         self.case.observed.source = Fact::known(SourceAnswer::from_tags(versions), now);
         pinned
     }
 
     fn work(&mut self) {
         match query(&mut self.case) {
-            Some(SourceQuery::Tags(query)) if query.fixed_tag.is_none() => {
+            Some(SourceQuery::Tags(query)) if query.mutable_tag.is_none() => {
                 list_only(&mut self.case, &self.tags);
             }
             // After an hour, Belay stops waiting for a missing image, and says that instead.
@@ -284,9 +284,9 @@ fn two_more_releases_deploy_after_each_advice(
     assert_eq!(story.case.live(), image(running));
 
     story.follow(advice);
-    if let Some((fixed_tag, _)) = later[0].split_once('@') {
+    if let Some((mutable_tag, _)) = later[0].split_once('@') {
         story.case.pods_run(&[Some('a'); 2]);
-        story.push_again(fixed_tag, "a");
+        story.push_again(mutable_tag, "a");
     }
     story.work();
 

@@ -15,7 +15,7 @@ use rstest::rstest;
 use crate::{
     act::writes_workload,
     case::{Case, DAY, Fate, HOUR, at, digest, image},
-    fixed_tag::version,
+    mutable_tag::version,
     news::{brief, news},
 };
 

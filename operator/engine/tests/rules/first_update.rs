@@ -16,7 +16,7 @@ use crate::{
     act::writes_workload,
     anew::recreate,
     case::{Case, DAY, HOUR, at, held_by, image},
-    fixed_tag::pinned,
+    mutable_tag::pinned,
     news::{brief, news},
 };
 

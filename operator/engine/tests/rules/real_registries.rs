@@ -1,5 +1,5 @@
-//! A fixed tag on a registry that drops digests, and gives one image many indexes. A letter stands
-//! for a digest, and a digit for the manifest inside it.
+//! A mutable tag on a registry that drops digests, and gives one image many indexes. A letter
+//! stands for a digest, and a digit for the manifest inside it.
 
 use belay_api::{annotations::AnnotationKey, rollback::InitiatorType::User, target::Gate};
 use belay_engine::{
@@ -13,7 +13,7 @@ use rstest::rstest;
 use crate::{
     act::writes_workload,
     case::{Case, DAY, Fate, HOUR, digest, name_of},
-    fixed_tag::{pinned, version},
+    mutable_tag::{pinned, version},
     news::news,
 };
 

@@ -10,7 +10,7 @@ use rstest::rstest;
 use crate::{
     ask::query,
     case::{Case, DAY, HOUR, at, digest, image},
-    fixed_tag::{pinned, version},
+    mutable_tag::{pinned, version},
     versions::tags::following,
 };
 
@@ -114,7 +114,7 @@ fn new_tags_never_push_out_waiting_ones() {
 }
 
 #[test]
-fn a_fixed_tag_must_rest_and_a_note_says_when_it_never_does() {
+fn a_mutable_tag_must_rest_and_a_note_says_when_it_never_does() {
     let mut case = Case::pinned();
     case.annotate(AnnotationKey::MinAge, "24h");
     for letter in "bcde".chars() {

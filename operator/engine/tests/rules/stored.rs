@@ -45,7 +45,7 @@ impl Case {
         self.store(image, digest);
         let (_, tag) = image.rsplit_once(':').unwrap();
         let pin = Pin { digest: digest.to_owned(), since: at(self.now) };
-        let answer = SourceAnswer::from_tags(Versions::from_fixed_tag(tag, pin));
+        let answer = SourceAnswer::from_tags(Versions::from_mutable_tag(tag, pin));
         self.observed.source = Fact::known(answer, at(self.now));
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     act::applies,
     case::{Case, DAY, Fate, HOUR, REPOSITORY, at, digest, held_by, image},
     containers::new_container,
-    fixed_tag::pinned,
+    mutable_tag::pinned,
     versions::tags::{following, show},
 };
 

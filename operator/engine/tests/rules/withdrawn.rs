@@ -9,7 +9,7 @@ use rstest::rstest;
 
 use crate::{
     case::{Case, DAY, HOUR, at, digest, image},
-    fixed_tag::pinned,
+    mutable_tag::pinned,
     news::news,
     versions::tags::following,
 };
@@ -50,12 +50,12 @@ fn delete(case: &mut Case, image: &str) {
 #[case::pinned_digest(
     from_tags(), |case: &mut Case| delete(case, &image(&format!("1.1.0@{}", digest('b')))), "@sha256:b"
 )]
-#[case::digest_of_a_fixed_tag(Case::pinned(), |case: &mut Case| {
+#[case::digest_of_a_mutable_tag(Case::pinned(), |case: &mut Case| {
     case.annotate(AnnotationKey::Hold, "true");
     case.push('b');
     delete(case, &pinned('a'));
 }, "@sha256:a")]
-#[case::fixed_tag(Case::pinned(), |case: &mut Case| {
+#[case::mutable_tag(Case::pinned(), |case: &mut Case| {
     case.observed.source = Fact::known(SourceAnswer::NotFound, at(case.now));
 }, "the tag oci://")]
 fn a_withdrawn_release_is_announced_once_and_nothing_moves(
@@ -73,7 +73,7 @@ fn a_withdrawn_release_is_announced_once_and_nothing_moves(
     events.extend(news(&mut case, DAY));
     events.retain(|event| event.kind == EventKind::Withdrawn);
     let [event] = &events[..] else { panic!("{events:?}") };
-    // The fixed tags have only ever run one digest, so there is nothing to roll back to.
+    // The mutable tags have only ever run one digest, so there is nothing to roll back to.
     let verb = match (live.contains(":main@"), case.reason("Held")) {
         (false, _) => "rollback",
         (true, Some(_)) => "resume",
@@ -102,7 +102,7 @@ fn a_withdrawn_release_is_announced_once_and_nothing_moves(
     case.observed.source = Fact::known(SourceAnswer::NotFound, at(case.now));
 })]
 #[case::list_cut_short(from_tags(), |case: &mut Case| case.github().items.clear())]
-#[case::the_fixed_tag_moved_on(Case::pinned(), |case: &mut Case| {
+#[case::the_mutable_tag_moved_on(Case::pinned(), |case: &mut Case| {
     case.annotate(AnnotationKey::Hold, "true");
     case.push('b');
 })]

@@ -1,4 +1,4 @@
-//! The poll of a fixed tag, and the labels of its images.
+//! The poll of a mutable tag, and the labels of its images.
 
 use belay_registry::WorkloadCredentials;
 use data_encoding::HEXLOWER;

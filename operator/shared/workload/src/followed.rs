@@ -48,8 +48,8 @@ pub struct ContainerChoice<'a> {
     listed: Option<&'a str>,
     /// The image repository from the annotation `image`, or else from `repo`.
     repository: Option<Repository>,
-    /// The tag in `repo`, if that names a fixed tag.
-    fixed_tag: Option<String>,
+    /// The tag in `repo`, if that names a mutable tag.
+    mutable_tag: Option<String>,
     /// The value of the annotation `tag-template`.
     template: Option<TagTemplate>,
 }
@@ -84,7 +84,7 @@ impl<'p> ParsedContainer<'p> {
 struct Likelihood {
     /// The image is from the repository that the annotations name.
     has_named_repository: bool,
-    /// The image has the fixed tag or a version as its tag, or it has only a digest.
+    /// The image has the mutable tag or a version as its tag, or it has only a digest.
     has_expected_tag: bool,
     /// The tag has the form of `tag-template`.
     matches_template: bool,
@@ -102,7 +102,7 @@ impl<'a> ContainerChoice<'a> {
         Self {
             listed: annotation(AnnotationKey::Container),
             repository: image.or_else(|| source.as_ref()?.repository().cloned()),
-            fixed_tag: source.as_ref().and_then(Source::fixed_tag).map(str::to_owned),
+            mutable_tag: source.as_ref().and_then(Source::mutable_tag).map(str::to_owned),
             template: annotation(AnnotationKey::TagTemplate).and_then(|text| text.parse().ok()),
         }
     }
@@ -303,11 +303,12 @@ impl<'a> ContainerChoice<'a> {
         }
     }
 
-    /// Whether an image has the kind of tag that the source publishes: the fixed tag, or a version.
+    /// Whether an image has the kind of tag that the source publishes: the mutable tag, or a
+    /// version.
     fn has_source_tag(&self, image: &ImageRef) -> bool {
         let tag = image.pulled_tag();
-        match &self.fixed_tag {
-            Some(fixed) => tag == fixed,
+        match &self.mutable_tag {
+            Some(mutable_tag) => tag == mutable_tag,
             None => Version::find(tag).is_some(),
         }
     }
@@ -426,7 +427,7 @@ mod tests {
     #[case::only_an_init_container(OCI, "init:assets=:4.0 nginx=nginx:1.29", "init:assets")]
     #[case::a_renamed_copy(OCI, "app=cache.example/pos:4.0", "app")]
     #[case::tools(OCI, "shell=:tools app=:4.0 init:copy=:4.0", "app init:copy")]
-    #[case::a_fixed_tag("repo=oci://r.example/till:main", "old=:4.0 app=:main", "app")]
+    #[case::a_mutable_tag("repo=oci://r.example/till:main", "old=:4.0 app=:main", "app")]
     #[case::a_variant(
         "repo=oci://r.example/till tag-template={version}-fpm",
         "a=:4.0-web b=:4.0-fpm",

@@ -203,10 +203,10 @@ impl ChartWorkload {
         Migrator::waits_for_person(|key| self.setting(key))
     }
 
-    /// The least approval that stops such a version. A fixed tag has no minor versions.
+    /// The least approval that stops such a version. A mutable tag has no minor versions.
     pub(crate) fn approval_for_migrations(&self) -> Approval {
         let source = self.setting(AnnotationKey::Repo).and_then(|text| text.parse::<Source>().ok());
-        if source.is_some_and(|source| source.fixed_tag().is_some()) {
+        if source.is_some_and(|source| source.mutable_tag().is_some()) {
             Approval::All
         } else {
             Approval::Minor

@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hook_that_lacks_the_digest_of_a_fixed_tag_is_skewed() {
+    fn a_hook_that_lacks_the_digest_of_a_mutable_tag_is_skewed() {
         assert!(is_skewed("till:main", None, &format!("till:{PINNED}")));
     }
 

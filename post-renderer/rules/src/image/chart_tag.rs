@@ -198,7 +198,7 @@ mod tests {
     #[case::only_a_digest("#0 #1 4.2#2", "4.0#0 4.1#1 4.2#2", CatchingUp)]
     #[case::a_later_digest("main#0 main#1 main#2", "main#0 main#1 main#2", CatchingUp)]
     #[case::an_earlier_digest("main#1 main#0 main#2", "main#0 main#1 main#2", Healthy)]
-    #[case::a_bare_fixed_tag("main#1 main main#2", "main#1 main#2", Untried)]
+    #[case::a_bare_mutable_tag("main#1 main main#2", "main#1 main#2", Untried)]
     fn a_tag_that_has_run_asks_for_nothing(
         #[case] tags: &str,
         #[case] runs: &str,

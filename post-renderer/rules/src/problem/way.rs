@@ -40,7 +40,7 @@ pub enum Way {
     CorrectImage {
         why: &'static str,
     },
-    /// The operator deploys a fixed tag without being asked.
+    /// The operator deploys a mutable tag without being asked.
     AwaitNewestPush,
     SkipMigration,
     /// Create a Job from the migration's CronJob.

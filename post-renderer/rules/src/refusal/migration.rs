@@ -79,9 +79,10 @@ impl NewVersion<'_> {
         );
 
         let source = self.workload.setting(AnnotationKey::Repo).unwrap_or_default();
-        let is_fixed = source.parse::<Source>().is_ok_and(|source| source.fixed_tag().is_some());
+        let is_mutable_tag =
+            source.parse::<Source>().is_ok_and(|source| source.mutable_tag().is_some());
         let then = match tag_of(self.chart) {
-            Some(tag) if !is_fixed => {
+            Some(tag) if !is_mutable_tag => {
                 Way::ask_operator(Request::MigrateAndDeploy { tag }, self.target, namespace)
             }
             _ => Way::AwaitNewestPush,

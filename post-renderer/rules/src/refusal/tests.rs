@@ -151,7 +151,7 @@ fn a_group_gets_one_refusal_whose_way_runs_the_hook() {
 #[rstest]
 #[case::silent("FOLLOW", "run=:4.0", Some("deployment/web belay.dev/approval=minor -n shop"))]
 #[case::only_major("FOLLOW @approval=major", "run=:4.0", Some("approval=minor -n shop"))]
-#[case::a_fixed_tag("@repo=oci://r.example/till:4.0", "run=:4.0", Some("approval=all -n shop"))]
+#[case::a_mutable_tag("@repo=oci://r.example/till:4.0", "run=:4.0", Some("approval=all -n shop"))]
 #[case::before("FOLLOW @before=schema", "run=:4.0", None)]
 #[case::minor("FOLLOW @approval=minor", "run=:4.0", None)]
 #[case::all("FOLLOW @approval=all", "run=:4.0", None)]
@@ -211,7 +211,7 @@ fn an_install_gets_no_command_for_a_workload_that_does_not_exist() {
 #[case::skipped("@hooks=skip", "4.0.0 4.0.0 4.1.0", None)]
 #[case::caught_up("@before=m", "4.0.0 4.1.0 4.1.0#1", None)]
 #[case::rolled_back("@before=m", "4.1.0 4.1.0 4.0.0", None)]
-#[case::a_fixed_tag("@approval=all", "main main main#1", None)]
+#[case::a_mutable_tag("@approval=all", "main main main#1", None)]
 fn a_hook_under_helm_3_does_not_run_an_older_version(
     #[case] settings: &str,
     #[case] tags: &str,
@@ -275,7 +275,7 @@ fn a_new_version_does_not_start_without_its_migration(
 #[case::a_commit("07c3d1e", "9be01fa", true)]
 #[case::the_same("4.2", "4.2#1", false)]
 #[case::higher("4.5", "4.2", false)]
-#[case::a_fixed_tag("main", "main#1", false)]
+#[case::a_mutable_tag("main", "main#1", false)]
 fn only_an_earlier_image_is_a_downgrade(
     #[case] chart: &str,
     #[case] running: &str,

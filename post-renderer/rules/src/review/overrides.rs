@@ -56,8 +56,8 @@ fn is_overridden(image: &KeptImage) -> bool {
     let is_asked_for = image.change != ChartChange::No || image.is_behind_chart();
     // A placeholder that is not an image reference was never meant to run.
     let is_placeholder = parse_image(wanted).is_none();
-    // A version tag names the same image with or without its digest, but a fixed tag may point to a
-    // newer digest by now.
+    // A version tag names the same image with or without its digest, but a mutable tag may point to
+    // a newer digest by now.
     let is_running =
         wanted == image.live || (is_pinned_as(wanted, &image.live) && has_version(wanted));
 

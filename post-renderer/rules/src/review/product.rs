@@ -165,7 +165,7 @@ impl<'a, 'f> Product<'a, 'f> {
         let is_monorepo =
             !source.is_registry() && main_workload.setting(AnnotationKey::TagPattern).is_some();
         let has_version =
-            source.fixed_tag().is_none() && image.tag().and_then(Version::find).is_some();
+            source.mutable_tag().is_none() && image.tag().and_then(Version::find).is_some();
         let has_siblings = has_version && !is_monorepo;
         Some(Self {
             main_workload,

@@ -372,7 +372,7 @@ fn kept_image<'a>(
         chart: container.image.clone()?,
         live: live.to_owned(),
         target: if is_followed { workload.target_name() } else { None },
-        can_deploy: !workload.is_only_observed() && !workload.follows_fixed_tag(),
+        can_deploy: !workload.is_only_observed() && !workload.follows_mutable_tag(),
         group: upcoming_group(workload, container).map(str::to_owned),
         change: change_in_chart(run, related, workload, container, Some(live)),
         earlier: earlier_image(workload, container, live).map(str::to_owned),

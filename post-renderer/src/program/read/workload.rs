@@ -364,9 +364,9 @@ impl<'a> Workload<'a> {
     }
 
     /// Whether it follows the digests of one tag, such as `main`, after this upgrade.
-    pub(crate) fn follows_fixed_tag(&self) -> bool {
+    pub(crate) fn follows_mutable_tag(&self) -> bool {
         let repo = self.upcoming_annotation(AnnotationKey::Repo).unwrap_or_default();
-        repo.parse::<Source>().is_ok_and(|source| source.fixed_tag().is_some())
+        repo.parse::<Source>().is_ok_and(|source| source.mutable_tag().is_some())
     }
 
     /// The settings of the live workload that the manifest lacks, and that outlast the upgrade.

@@ -68,7 +68,7 @@ pub const REWRITTEN: Scenario = Scenario {
     admission: Some(on_the_mirror),
 };
 
-/// A fixed tag is pinned, and then moves to an image that cannot be pulled.
+/// A mutable tag is pinned, and then moves to an image that cannot be pulled.
 pub const DIGESTS: Scenario =
     Scenario { name: "crash-digests", play: |scene| Box::pin(digests(scene)), admission: None };
 

@@ -45,7 +45,7 @@ async fn the_main_paths_end_the_same_after_every_crash(
 #[case::image_not_there_yet(&LATE_IMAGE)]
 #[case::changed_by_a_person_in_mid_rollout(&CHANGED)]
 #[case::rewritten_by_admission(&REWRITTEN)]
-#[case::a_fixed_tag_is_pinned_and_a_digest_is_rolled_back(&DIGESTS)]
+#[case::a_mutable_tag_is_pinned_and_a_digest_is_rolled_back(&DIGESTS)]
 #[case::roll_with_keda(&KEDA_ROLL)]
 #[case::undone_in_mid_rollout_with_keda(&KEDA_UNDONE)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

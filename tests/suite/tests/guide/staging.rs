@@ -42,7 +42,7 @@ fn a_workflow_promotes_only_after_staging_and_keeps_the_logins_apart(
 
 #[rstest]
 #[case::release("release", "github-staging", &[])]
-#[case::fixed_tag("fixed-tag", "github-staging-mutable-tag", &[])]
+#[case::mutable_tag("mutable-tag", "github-staging-mutable-tag", &[])]
 #[case::image("image", "github-staging-image", &["staging/commits"])]
 #[case::chart("chart", "github-staging-commits", &["staging/commits"])]
 #[tokio::test]

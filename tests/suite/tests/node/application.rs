@@ -110,7 +110,7 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
 }
 
 /// The same chart, which says `main` throughout.
-pub(crate) async fn play_fixed_tag(node: &RealNode, images: &Images<'_>) -> Result<()> {
+pub(crate) async fn play_mutable_tag(node: &RealNode, images: &Images<'_>) -> Result<()> {
     let values =
         format!("repo=oci://{REGISTRY}/{REPOSITORY}:main,image={REGISTRY}/{REPOSITORY}:main");
     let shop = Application::new(node, values).await?;
@@ -145,7 +145,7 @@ pub(crate) async fn play_fixed_tag(node: &RealNode, images: &Images<'_>) -> Resu
     shop.settles_on(&push("fifth").await?, None).await
 }
 
-/// A week of a team with a fixed tag, an approval and a closed window. The group gains a member
+/// A week of a team with a mutable tag, an approval and a closed window. The group gains a member
 /// while a push waits, and that push crashes.
 pub(crate) async fn play_incident(node: &RealNode, images: &Images<'_>) -> Result<()> {
     let image = format!("{REGISTRY}/{REPOSITORY}:main");

@@ -1,4 +1,4 @@
-//! A fixed tag in the real Distribution registry, with its notifications and `garbage-collect`.
+//! A mutable tag in the real Distribution registry, with its notifications and `garbage-collect`.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;

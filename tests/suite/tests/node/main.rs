@@ -74,7 +74,7 @@ async fn a_chart_that_says_main_follows_pushes_and_keeps_its_rollback() -> Resul
         let images = Images::new(node).await?;
         let options = ["--set=migrations.enabled=true"];
         install(node, &images, &[], &options).await?;
-        application::play_fixed_tag(node, &images).await
+        application::play_mutable_tag(node, &images).await
     })
     .await
 }

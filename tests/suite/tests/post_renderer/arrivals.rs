@@ -187,7 +187,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
 #[case::exhaustive_a_hook_deletes_a_job(JOBS, &[
     Upgrade("7.1.0 job", DEFAULT, "scale:7.1.0"), UPDATE, Hooked("7.0.0 job", DEFAULT, "delete job/schema", "scale:7.4.0"),
 ])]
-#[case::exhaustive_a_cron_job_keeps_its_fixed_tag((TEMPLATE, "cronjobs {.items[*].spec..image}"), &[
+#[case::exhaustive_a_cron_job_keeps_its_mutable_tag((TEMPLATE, "cronjobs {.items[*].spec..image}"), &[
     Upgrade("beta cron", DEFAULT, "scale:beta"),
     update!("beta@sha256:5555555555555555555555555555555555555555555555555555555555555555"),
     Upgrade("beta cron", DEFAULT, "scale:beta"), Silent,

@@ -181,7 +181,7 @@ data:
     Server(&[Warns("/queue: a rollback to revision 1 would conflict on .data.depth"), Warns("do not use `helm rollback`")]), Client(&[Silent]),
     Upgrade("10", ALL, "90"), Silent,
 ])]
-#[case::exhaustive_a_hook_gets_the_digest_of_a_fixed_tag(MAIN, &[
+#[case::exhaustive_a_hook_gets_the_digest_of_a_mutable_tag(MAIN, &[
     Upgrade("1", DEFAULT, "kiosk:main"), PIN, Upgrade("2", DEFAULT, PINNED), Silent,
     Server(&[Helm("get hooks", ""), Prints(PINNED, true)]),
 ])]

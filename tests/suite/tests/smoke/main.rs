@@ -1,9 +1,10 @@
 //! Shows each main feature working on one control plane, with the chart installed and the real
 //! programs.
 //!
-//! The scenarios are pages of the guide: what is outdated (`outdated`), updates from tags, a fixed
-//! tag and GitHub (`follow`), upgrades by Helm 3 and Helm 4 (`helm`), rollbacks (`incident`), a
-//! promotion and an approval (`staging`), and a group with a migration (`applications`).
+//! The scenarios are pages of the guide: what is outdated (`outdated`), updates from tags, a
+//! mutable tag and GitHub (`follow`), upgrades by Helm 3 and Helm 4 (`helm`), rollbacks
+//! (`incident`), a promotion and an approval (`staging`), and a group with a migration
+//! (`applications`).
 
 use anyhow::Result;
 use belay_suite::guide::{SMOKE, bed::Bed};

@@ -41,7 +41,7 @@ pub(super) const ACTS: [Act; 11] = [
     Act { title: "A person rolls back", play: |stage| Box::pin(manual_rollback(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
     Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
-    Act { title: "An image with the mutable tag main", play: |stage| Box::pin(fixed_tag(stage)) },
+    Act { title: "An image with the mutable tag main", play: |stage| Box::pin(mutable_tag(stage)) },
 ];
 
 async fn install(stage: &Stage) -> Result<String> {
@@ -334,7 +334,7 @@ async fn guarded(stage: &Stage) -> Result<String> {
     Ok("the cluster refused the upgrade".to_owned())
 }
 
-async fn fixed_tag(stage: &Stage) -> Result<String> {
+async fn mutable_tag(stage: &Stage) -> Result<String> {
     const MAIN: &str = "--set image.tag=main";
     let docs = Service::new(stage, "docs", Major::Three);
     tell::say("This service has no versions. Its belay.dev/repo names the image docs:main.");

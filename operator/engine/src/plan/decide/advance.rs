@@ -22,7 +22,7 @@ use crate::{
         findings::{ClosedGate, Findings, Stall},
         group,
         rollback::failure::failed_rollback,
-        source::fixed_tag,
+        source::mutable_tag,
         target_view::Target,
         unchecked,
     },
@@ -257,7 +257,7 @@ pub(super) fn check_gates(
     }
     // A digest that has run before waits, or mirrors that disagree would cause a rollout at each
     // poll.
-    if !is_allowed && let Some(message) = fixed_tag::why_unsteady(target, candidate, findings) {
+    if !is_allowed && let Some(message) = mutable_tag::why_unsteady(target, candidate, findings) {
         return Some(ClosedGate::new(Gate::Age, message));
     }
     if let Some(gate) = failed_elsewhere_gate(target, candidate) {

@@ -1,4 +1,4 @@
-//! Handles a workload whose image is the bare tag (its fixed tag without a digest), although the
+//! Handles a workload whose image is the bare tag (its mutable tag without a digest), although the
 //! target or its group has a Release that it should run.
 //!
 //! This happens when the workload is new or recreated, or when a tool has applied its chart again.
@@ -24,7 +24,7 @@ use crate::{
     plan::{
         findings::{Findings, Progress},
         group,
-        source::{fixed_tag, registry},
+        source::{mutable_tag, registry},
         target_view::{Member, Target},
     },
 };
@@ -39,7 +39,7 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         || target.gitops_owner().is_some()
         || target.workload.rollout.paused
         || target.history.has_pending_rollback()
-        || fixed_tag::describe_unrelated_images(target).is_some()
+        || mutable_tag::describe_unrelated_images(target).is_some()
     {
         return Continue(());
     }
@@ -157,7 +157,7 @@ fn may_keep_its_pods(target: &Target<'_>, findings: &mut Findings) -> bool {
     let unreported = &mut Findings::default();
     let selection = select::run_selection(target, unreported).unwrap_or_default();
     let Some(chosen) = selection.chosen() else { return false };
-    let Some((_, pin)) = target.fixed_tag_version() else { return false };
+    let Some((_, pin)) = target.mutable_tag_version() else { return false };
 
     let is_migrated = group::is_schema_ready(target, &chosen.tag);
     // Nothing shows yet that a member which runs another version can follow.

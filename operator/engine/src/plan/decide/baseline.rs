@@ -195,7 +195,7 @@ fn store_live_release(
 /// A container's live image, as a Release records it.
 fn live_image(target: &Target<'_>, container: &ContainerName) -> ContainerImage {
     let live = target.live_image_of(container);
-    let digest = if target.settings.repo.fixed_tag().is_some() {
+    let digest = if target.settings.repo.mutable_tag().is_some() {
         live.parse::<ImageRef>().ok().and_then(|image| image.digest().map(str::to_owned))
     } else {
         None
@@ -279,7 +279,7 @@ fn foreign_version(target: &Target<'_>, replaced: &Release) -> Option<String> {
 
     // Until a person resumes the target, they may be about to change the next container. The
     // command `resume` sets the annotation `adopt`, so an adopted manager shows that they are done.
-    if target.adopted_managers().is_empty() || target.settings.repo.fixed_tag().is_some() {
+    if target.adopted_managers().is_empty() || target.settings.repo.mutable_tag().is_some() {
         return None;
     }
     let release = target.release_of(&version);

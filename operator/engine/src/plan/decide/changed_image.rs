@@ -35,7 +35,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// How many times a day Belay repairs the image after a tool has reverted it, before the target
 /// stalls.
 const MAX_REVERTS: usize = 3;
-/// For reverts to the bare tag, which is the fixed tag without a digest, `MAX_REVERTS` applies to
+/// For reverts to the bare tag, which is the mutable tag without a digest, `MAX_REVERTS` applies to
 /// this period instead of a day. Every run of a pipeline may write the bare tag, and leaving it in
 /// place would let pods pull any image.
 const BARE_TAG_PERIOD: SignedDuration = SignedDuration::from_mins(10);
@@ -91,7 +91,7 @@ fn repair<'a>(
 ) -> Rule<'a, ChangeOutcome<'a>> {
     let ForeignChange { replaced, manager, .. } = change;
     if target.runs_bare_tag() {
-        // The tool has written the fixed tag without a digest. Accepting that lets the rule in
+        // The tool has written the mutable tag without a digest. Accepting that lets the rule in
         // `bare_tag` run, which chooses the digest to write.
         let is_due =
             is_certain || record_revert(target, change, BARE_TAG_PERIOD, findings).is_some();

@@ -57,7 +57,7 @@ pub(in crate::plan) enum Reapply {
     Restore,
     /// The Release that ran last lost its image, and gets it back.
     Repair,
-    /// The fixed tag gets the digest that the pods already run.
+    /// The mutable tag gets the digest that the pods already run.
     FirstPin,
 }
 

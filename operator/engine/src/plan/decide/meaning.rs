@@ -104,8 +104,8 @@ fn interpret_image<'a>(target: &Target<'a>) -> Option<Meaning<'a>> {
     }
 
     // A server-side apply counts as a person's edit, with two exceptions. An accepted image stops
-    // no updates. And a manifest that names the bare tag, which is the fixed tag without a digest,
-    // says nothing about which digest anybody wants.
+    // no updates. And a manifest that names the bare tag, which is the mutable tag without a
+    // digest, says nothing about which digest anybody wants.
     let is_tool = |owner: &FieldOwner| {
         target.is_tool(owner) || (owner.is_kubectl_apply() && (is_wanted || target.runs_bare_tag()))
     };
@@ -227,7 +227,7 @@ fn guess<'a>(target: &Target<'a>, change: ForeignChange<'a>, replaced_rank: &Ran
         return Meaning::Rollback(change);
     }
 
-    // Digests have no order, so the one that the fixed tag points to counts as the highest. Until
+    // Digests have no order, so the one that the mutable tag points to counts as the highest. Until
     // the source has answered, any digest may be that one.
     let may_be_current = target.versions().is_none_or(|versions| versions.get(&live.tag).is_some());
     let is_higher = live.rank.is_above(replaced_rank)

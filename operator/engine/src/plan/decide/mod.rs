@@ -59,7 +59,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         return Break(decision);
     }
 
-    // A bare tag is the fixed tag without a digest. Belay writes the digest that should run.
+    // A bare tag is the mutable tag without a digest. Belay writes the digest that should run.
     if change == ChangeOutcome::Accepted {
         bare_tag::respond(target, findings)?;
     }
@@ -89,7 +89,7 @@ fn apply_rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findin
         return Break(Decision::Apply(Reapply::Restore, active));
     }
 
-    // A new digest of the fixed tag may only be a rebuild of a known image, and so no update.
+    // A new digest of the mutable tag may only be a rebuild of a known image, and so no update.
     if rebuild::awaits_manifests(target, findings) {
         return Break(Decision::AwaitLookup);
     }

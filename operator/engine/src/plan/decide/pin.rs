@@ -1,4 +1,5 @@
-//! Makes the first move of a workload that names a fixed tag: it pins the digest that the pods run.
+//! Makes the first move of a workload that names a mutable tag: it pins the digest that the pods
+//! run.
 //!
 //! Until then, any new pod may pull whatever was pushed last, which bypasses every gate. The pin is
 //! an ordinary activation, so once it is judged healthy, a Rollback can return to that digest.
@@ -25,7 +26,7 @@ use crate::{
         common::objects::update_release,
         findings::{Findings, Progress},
         new_release::{Origin, create_release},
-        source::{fixed_tag, registry},
+        source::{mutable_tag, registry},
         target_view::Target,
         unchecked,
     },
@@ -72,7 +73,7 @@ pub(super) fn pin_running_digest<'a>(
     if target.gitops_owner().is_some()
         || target.workload.rollout.paused
         || !target.settings.gate_problems.is_empty()
-        || fixed_tag::describe_unrelated_images(target).is_some()
+        || mutable_tag::describe_unrelated_images(target).is_some()
     {
         return Continue(NoPin::NotYet);
     }
@@ -80,7 +81,7 @@ pub(super) fn pin_running_digest<'a>(
     // This may take weeks, so it comes before the pods and the registry are read. It is not shown
     // as progress, from whose start the deadline of the workload's next rollout would count.
     if let Some(closed) = unchecked::gate(target, findings) {
-        if let Some((version, _)) = target.fixed_tag_version() {
+        if let Some((version, _)) = target.mutable_tag_version() {
             findings.stop_at_gate(&version.tag, closed);
         }
         return Continue(NoPin::NotYet);
@@ -166,11 +167,11 @@ fn store_running_digest<'a>(
 ) -> Result<Rule<'a, &'a Release>, PinObstacle> {
     let repository =
         target.repository().map_err(|error| PinObstacle::NotYetKnown(error.to_string()))?;
-    let fixed_tag = target.settings.repo.fixed_tag().unwrap_or_default();
-    let image_of = |digest: &str| repository.with_tag(&format!("{fixed_tag}@{digest}"));
+    let mutable_tag = target.settings.repo.mutable_tag().unwrap_or_default();
+    let image_of = |digest: &str| repository.with_tag(&format!("{mutable_tag}@{digest}"));
 
     let digest = common_digest(target, image_of, findings)?;
-    let Some(version) = VersionId::pinned(fixed_tag, digest) else {
+    let Some(version) = VersionId::pinned(mutable_tag, digest) else {
         return Err(PinObstacle::Unknowable(NO_DIGEST_MESSAGE.to_owned()));
     };
     let version = version.to_string();
@@ -184,7 +185,7 @@ fn store_running_digest<'a>(
         // platforms could not run. That cannot be so for the digest that the tag points to now,
         // which those nodes would pull without the pin too.
         ImageAnswer::Present { missing_platforms, .. }
-            if Some(digest) != fixed_tag_digest(target) && !missing_platforms.is_empty() =>
+            if Some(digest) != mutable_tag_digest(target) && !missing_platforms.is_empty() =>
         {
             return Err(unusable("lacks a node's platform"));
         }
@@ -207,9 +208,9 @@ fn store_running_digest<'a>(
     Ok(decide_to_write(step).map_continue(|()| release))
 }
 
-/// The digest of the version that the fixed tag points to.
-fn fixed_tag_digest<'a>(target: &Target<'a>) -> Option<&'a str> {
-    target.fixed_tag_version().map(|(_, pin)| pin.digest.as_str())
+/// The digest of the version that the mutable tag points to.
+fn mutable_tag_digest<'a>(target: &Target<'a>) -> Option<&'a str> {
+    target.mutable_tag_version().map(|(_, pin)| pin.digest.as_str())
 }
 
 /// The one digest that all pods run. Other names for the tag's current image count as its digest.
@@ -219,7 +220,7 @@ fn common_digest<'a>(
     findings: &mut Findings,
 ) -> Result<&'a str, PinObstacle> {
     let mut digests = pod_digests(target, findings)?;
-    if let Some(current) = fixed_tag_digest(target) {
+    if let Some(current) = mutable_tag_digest(target) {
         // A rebuild pushes a new index with the same manifests as a Release's image. That index
         // counts as the digest that it has replaced.
         if let Some(rebuild) = target.rebuild

@@ -42,7 +42,7 @@ pub(super) fn version_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release>
     let is_other_commit = |release: &Release| {
         floor.has_no_order()
             && target.has_no_order(release)
-            && target.settings.repo.fixed_tag().is_none()
+            && target.settings.repo.mutable_tag().is_none()
             && target.choice_of(tag(release)).is_some()
             && tag(release) != target.live_version().tag
     };

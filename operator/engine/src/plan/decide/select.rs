@@ -13,7 +13,7 @@ use crate::{
         approval, deploy,
         findings::{ClosedGate, Findings, Stall, describe_forbidden_registry},
         group, migration,
-        source::{fixed_tag, passed_over, poll_failure, registry},
+        source::{mutable_tag, passed_over, poll_failure, registry},
         target_view::Target,
     },
     selection::{MissingImage, Selection, SelectionContext, Versions, select},
@@ -143,9 +143,9 @@ pub(super) fn run_selection(target: &Target<'_>, findings: &mut Findings) -> Opt
     Some(selection)
 }
 
-/// Stalls the target if its containers cannot share the digest of its fixed tag.
+/// Stalls the target if its containers cannot share the digest of its mutable tag.
 fn has_related_images(target: &Target<'_>, findings: &mut Findings) -> bool {
-    let Some(message) = fixed_tag::describe_unrelated_images(target) else { return true };
+    let Some(message) = mutable_tag::describe_unrelated_images(target) else { return true };
     findings.stall(Stall::InvalidConfig, message);
     false
 }
@@ -153,7 +153,7 @@ fn has_related_images(target: &Target<'_>, findings: &mut Findings) -> bool {
 fn describe_not_allowed(target: &Target<'_>) -> String {
     let repo = &target.settings.repo;
     // By default, Belay asks only the registries that the workload already uses.
-    if let Source::Registry(source) | Source::FixedTag(source, _) = repo
+    if let Source::Registry(source) | Source::MutableTag(source, _) = repo
         && let Some(running) = target.asked_image()
         && running.repository().host() != source.host()
     {
@@ -196,8 +196,9 @@ fn select_among(target: &Target<'_>, versions: &Versions, findings: &mut Finding
     // Upgrading Belay must start no update, so a tag that was miscounted still counts as it did.
     let mut running =
         target.miscount().map_or_else(|| target.running_image(image.as_ref()), Into::into);
-    // For a fixed tag, the running version is the live digest, even if that has no Release.
-    let live_digest = target.settings.repo.fixed_tag().is_some().then(|| target.live_version().tag);
+    // For a mutable tag, the running version is the live digest, even if that has no Release.
+    let live_digest =
+        target.settings.repo.mutable_tag().is_some().then(|| target.live_version().tag);
     running.release_tag = live_digest.as_deref().or(running.release_tag);
 
     if passed_over::replaces_tag_without_version(target) {
@@ -233,14 +234,14 @@ fn choose(target: &Target<'_>, context: &SelectionContext<'_>) -> Selection {
     select_for_group(target, context).unwrap_or_else(|| select(&target.settings, context))
 }
 
-/// Chooses the digest of an update that has begun, although the fixed tag has moved on since.
+/// Chooses the digest of an update that has begun, although the mutable tag has moved on since.
 /// `newer` is the selection for the tag's present digest.
 fn finish_begun_update(
     target: &Target<'_>,
     context: &SelectionContext<'_>,
     newer: &Selection,
 ) -> Option<Selection> {
-    let begun = fixed_tag::unfinished_update(target, newer)?;
+    let begun = mutable_tag::unfinished_update(target, newer)?;
     // This digest has already passed `min-age`, so it counts as seen long ago.
     let seen =
         begun.items.iter().map(|version| (version.tag.to_string(), Timestamp::MIN)).collect();

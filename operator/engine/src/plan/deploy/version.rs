@@ -25,10 +25,10 @@ pub(super) fn candidate(target: &Target<'_>, version: &str, image_tag: &str) -> 
 
 /// `typed` is the tag of a release or of an image, or a digest.
 pub(super) fn resolve(target: &Target<'_>, typed: &str) -> Result<Candidate, Refusal> {
-    if let Some(fixed_tag) = target.settings.repo.fixed_tag() {
-        return resolve_digest(target, fixed_tag, typed).ok_or_else(|| {
+    if let Some(mutable_tag) = target.settings.repo.mutable_tag() {
+        return resolve_digest(target, mutable_tag, typed).ok_or_else(|| {
             Refusal::other(format!(
-                "it follows the tag {fixed_tag}, so name a whole digest, as sha256:…"
+                "it follows the tag {mutable_tag}, so name a whole digest, as sha256:…"
             ))
         });
     }
@@ -89,8 +89,9 @@ fn recorded_version<'a>(target: &Target<'a>, image_tag: &str) -> Option<&'a str>
     Some(tag(release))
 }
 
-fn resolve_digest(target: &Target<'_>, fixed_tag: &str, typed: &str) -> Option<Candidate> {
-    let current = target.fixed_tag_version().map(|(listed, pin)| (listed.tag.clone(), &pin.digest));
+fn resolve_digest(target: &Target<'_>, mutable_tag: &str, typed: &str) -> Option<Candidate> {
+    let current =
+        target.mutable_tag_version().map(|(listed, pin)| (listed.tag.clone(), &pin.digest));
     let recorded = target
         .releases()
         .filter_map(|release| Some((version(release), images(release).first()?.digest.as_ref()?)));
@@ -107,8 +108,8 @@ fn resolve_digest(target: &Target<'_>, fixed_tag: &str, typed: &str) -> Option<C
     };
     Some(candidate(
         target,
-        &VersionId::pinned(fixed_tag, &digest)?,
-        &format!("{fixed_tag}@{digest}"),
+        &VersionId::pinned(mutable_tag, &digest)?,
+        &format!("{mutable_tag}@{digest}"),
     ))
 }
 

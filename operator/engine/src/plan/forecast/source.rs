@@ -39,8 +39,8 @@ pub(super) fn lacks_image(candidate: &CandidateStatus) -> bool {
 /// The versions of the source. `asked_for` is the tag that a person names.
 pub(super) fn list_versions(target: &Target<'_>, asked_for: Option<&str>) -> Versions {
     let mut candidates = target.stored_candidates();
-    // A fixed tag has one digest. One that is listed before it is chosen, or already on its way.
-    if target.settings.repo.fixed_tag().is_some() {
+    // A mutable tag has one digest. One that is listed before it is chosen, or already on its way.
+    if target.settings.repo.mutable_tag().is_some() {
         candidates = candidates.last().map(std::slice::from_ref).unwrap_or_default();
     }
 

@@ -42,11 +42,11 @@ impl<'r> ReleaseCopy<'r> {
             return None;
         }
 
-        let image_tag = match target.settings.repo.fixed_tag() {
-            Some(fixed) if version(original).is_digest() => {
-                format!("{fixed}@{}", images(original).first()?.digest.as_ref()?)
+        let image_tag = match target.settings.repo.mutable_tag() {
+            Some(mutable_tag) if version(original).is_digest() => {
+                format!("{mutable_tag}@{}", images(original).first()?.digest.as_ref()?)
             }
-            // With a fixed tag, an image can be derived only from a digest.
+            // With a mutable tag, an image can be derived only from a digest.
             Some(_) => return None,
             // Such a version is named after its image's tag, which no form applies to.
             None if target.has_no_order(original) && target.choice_of(tag(original)).is_some() => {

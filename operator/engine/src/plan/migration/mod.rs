@@ -146,9 +146,9 @@ fn next_attempt(record: &MigrationRecord) -> u32 {
 /// The tags by which the Job's template may still name another version, each with the tag that
 /// `release` has in its place. Both release tags and image tags are listed.
 fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<TagChange> {
-    // A fixed tag is the same in every version, and an unrelated image may have the same tag, such
-    // as `latest`.
-    if target.settings.repo.fixed_tag().is_some() {
+    // A mutable tag is the same in every version, and an unrelated image may have the same tag,
+    // such as `latest`.
+    if target.settings.repo.mutable_tag().is_some() {
         return Vec::new();
     }
 

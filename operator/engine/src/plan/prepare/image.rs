@@ -62,7 +62,7 @@ pub(super) fn check(
         ImageCheck::Skip => None,
     };
 
-    // The candidate of a fixed tag has its digest already.
+    // The candidate of a mutable tag has its digest already.
     if has_digest(&image) || !target.pins_digest(&container) {
         return Continue(CheckedImage { container, image, digest });
     }

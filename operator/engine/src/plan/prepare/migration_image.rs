@@ -1,6 +1,6 @@
 //! Checks the images that only a migration's Job runs.
 //!
-//! With a fixed tag, such an image and the application's image may come from different builds,
+//! With a mutable tag, such an image and the application's image may come from different builds,
 //! because a pipeline pushes them one after the other. So both must have the same revision label,
 //! and the Release records the digest of the migration's image that matched.
 
@@ -57,8 +57,8 @@ pub(super) fn record_before_approval(
     release_images: &[&str],
     findings: &mut Findings,
 ) -> Check {
-    // Only with a fixed tag does a Release record the digests of the migration's images.
-    if target.settings.repo.fixed_tag().is_none() {
+    // Only with a mutable tag does a Release record the digests of the migration's images.
+    if target.settings.repo.mutable_tag().is_none() {
         return Continue(());
     }
     match migration::planned_images(target, release, release_images, findings)? {
@@ -104,7 +104,7 @@ impl JobImages<'_, '_> {
             if is_among(&container.image, &checked) {
                 continue;
             }
-            if target.settings.repo.fixed_tag().is_some() {
+            if target.settings.repo.mutable_tag().is_some() {
                 container.image = self.pin(&container.image, &digests.migration, findings)?;
                 pinned.push(container.image.clone());
             } else {

@@ -18,7 +18,7 @@ use crate::{
         PodHealth, Rollout, StageOutcome,
         findings::{Conclusions, Findings, Stall},
         group, migration, pause,
-        source::{fixed_tag, poll_failure, sightings, withdrawn},
+        source::{mutable_tag, poll_failure, sightings, withdrawn},
         target_view::Target,
         unchecked,
     },
@@ -31,7 +31,7 @@ pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     pause::report_overdue(target, findings);
     group::report(target, findings);
     migration::report(target, findings);
-    fixed_tag::report(target, findings);
+    mutable_tag::report(target, findings);
     sightings::report(target, findings);
     withdrawn::report(target, findings);
     unchecked::keep_note(target, findings);
@@ -188,7 +188,7 @@ pub(super) fn about_selection(target: &Target<'_>, conclusions: &Conclusions) ->
 /// say about a `tag-template` that the user wrote, or about the plain `{version}`, which most
 /// targets have and `kubectl release why` assumes.
 fn describe_derived_form(target: &Target<'_>) -> Option<String> {
-    if target.settings.repo.fixed_tag().is_some() || target.settings.is_manual {
+    if target.settings.repo.mutable_tag().is_some() || target.settings.is_manual {
         return None;
     }
 

@@ -102,7 +102,7 @@ fn live_digest(target: &Target<'_>) -> Option<String> {
     recorded.digest.clone()
 }
 
-/// The image's tag, or its version if it is a digest of the fixed tag.
+/// The image's tag, or its version if it is a digest of the mutable tag.
 fn shown_tag(target: &Target<'_>, image: &str) -> Option<String> {
     let image = image.parse::<ImageRef>().ok()?;
     target.settings.repo.pinned_version(&image).or_else(|| image.tag().map(str::to_owned))

@@ -47,9 +47,10 @@ fn record_digests(
     may_run_other_digest: bool,
 ) -> Option<Step> {
     let pods = target.pods()?;
-    // A fixed tag's Releases have their digest already. With `image-check: skip`, a Rollback never
-    // checks whether the tag has moved.
-    if target.settings.repo.fixed_tag().is_some() || target.settings.image_check == ImageCheck::Skip
+    // A mutable tag's Releases have their digest already. With `image-check: skip`, a Rollback
+    // never checks whether the tag has moved.
+    if target.settings.repo.mutable_tag().is_some()
+        || target.settings.image_check == ImageCheck::Skip
     {
         return None;
     }

@@ -46,9 +46,9 @@ fn keyed_flaw(
         .iter()
         .find(|container| target.is_of_repository(container, image))?;
     let tag = parsed.tag()?;
-    // All versions of a fixed tag have the same tag, so their image tags include the digest.
+    // All versions of a mutable tag have the same tag, so their image tags include the digest.
     let key = match parsed.digest() {
-        Some(digest) if target.settings.repo.fixed_tag().is_some() => format!("{tag}@{digest}"),
+        Some(digest) if target.settings.repo.mutable_tag().is_some() => format!("{tag}@{digest}"),
         _ => tag.to_owned(),
     };
     let version = if target.settings.repo.is_registry() {
@@ -108,7 +108,7 @@ pub(crate) fn replaces_tag_without_version(target: &Target<'_>) -> bool {
 }
 
 /// Only a registry's tags need the wide comparison: GitHub's releases have publication dates, and a
-/// fixed tag has only one candidate.
+/// mutable tag has only one candidate.
 fn follows_tags(target: &Target<'_>) -> bool {
     matches!(target.settings.repo, Source::Registry(_))
 }

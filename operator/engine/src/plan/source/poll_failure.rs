@@ -109,7 +109,7 @@ fn find_failure(target: &Target<'_>) -> Option<PollFailure> {
         // A source that is not allowed has a stall of its own, which `run_selection` reports.
         Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
         Ok(SourceAnswer::NotFound) => {
-            let subject = if repo.fixed_tag().is_some() { "tag" } else { "repository" };
+            let subject = if repo.mutable_tag().is_some() { "tag" } else { "repository" };
             format!("{host} shows no {subject} {repo}")
         }
         Ok(SourceAnswer::NotPublic { needs_entry }) => {
@@ -168,7 +168,7 @@ fn last_read(target: &Target<'_>) -> Option<Timestamp> {
 
 fn describe_denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
     let repo = &target.settings.repo;
-    let verb = if repo.fixed_tag().is_some() { "show" } else { "list" };
+    let verb = if repo.mutable_tag().is_some() { "show" } else { "list" };
     if repo.is_registry() && is_anonymous {
         format!(
             "the registry does not {verb} {repo} without a pull secret ({status}); see \

@@ -1,10 +1,10 @@
 //! Recognises a rebuild: a new image index that contains the same manifests as an existing Release.
 //!
 //! A fully cached build still gets a new attestation, and so an index with a new digest. If the
-//! nodes would pull the same manifests from it as from a Release's index, the plan treats the fixed
-//! tag as if it still pointed to that Release. So the Release's block, rejection, approval and
-//! migration all still apply. Belay writes the new index to the workload only once the registry has
-//! deleted the old one.
+//! nodes would pull the same manifests from it as from a Release's index, the plan treats the
+//! mutable tag as if it still pointed to that Release. So the Release's block, rejection, approval
+//! and migration all still apply. Belay writes the new index to the workload only once the registry
+//! has deleted the old one.
 
 use belay_api::{Release, annotations::ImageCheck};
 
@@ -28,7 +28,7 @@ use crate::{
 /// How many later indexes a Release remembers.
 const MAX_INDEXES: usize = 8;
 
-/// The rebuild that the fixed tag points to, if its digest is one.
+/// The rebuild that the mutable tag points to, if its digest is one.
 pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
     let pin = new_pin(target)?;
 
@@ -45,16 +45,16 @@ pub(crate) fn find(target: &Target<'_>) -> Option<Rebuild> {
         oldest_with_manifests(target, details)?
     };
 
-    let fixed_tag = target.settings.repo.fixed_tag()?;
+    let mutable_tag = target.settings.repo.mutable_tag()?;
     let digest = images(release).first()?.digest.clone()?;
-    let versions = Versions::from_fixed_tag(fixed_tag, Pin { digest, since: pin.since });
+    let versions = Versions::from_mutable_tag(mutable_tag, Pin { digest, since: pin.since });
     Some(Rebuild { index: pin.digest.clone(), versions })
 }
 
-/// The digest that the fixed tag points to, if no member of the group has a Release of it. With
+/// The digest that the mutable tag points to, if no member of the group has a Release of it. With
 /// `image-check: skip` Belay does not ask for its manifests, so it recognises no rebuild.
 fn new_pin<'a>(target: &Target<'a>) -> Option<&'a Pin> {
-    let (current, pin) = target.fixed_tag_version()?;
+    let (current, pin) = target.mutable_tag_version()?;
     let is_new = group::releases(target, &current.tag).next().is_none();
     (is_new && target.settings.image_check == ImageCheck::Required).then_some(pin)
 }
@@ -94,7 +94,7 @@ pub(crate) fn awaits_manifests(target: &Target<'_>, findings: &mut Findings) -> 
         return false;
     }
     let Some(pin) = new_pin(target) else { return false };
-    let Some(image) = target.fixed_tag_image(&pin.digest) else { return false };
+    let Some(image) = target.mutable_tag_image(&pin.digest) else { return false };
 
     let answer = target.observed.images.get(&image).and_then(|answer| answer.value());
     if matches!(answer, Some(ImageAnswer::Present { .. })) {
@@ -109,7 +109,7 @@ pub(crate) fn store_rejected(target: &Target<'_>, findings: &mut Findings) -> Op
     if target.rebuild.is_some() {
         return None;
     }
-    let (_, pin) = target.fixed_tag_version()?;
+    let (_, pin) = target.mutable_tag_version()?;
     let pulled = &target.digest_details(&pin.digest)?.manifests_for_nodes;
 
     // Among the registry's answers, look for the tag's digest, or one that the tag has rebuilt.
@@ -178,8 +178,8 @@ pub(crate) fn record(target: &Target<'_>) -> Option<Step> {
 /// The active Release, if the registry has deleted the index that the workload names, and the tag
 /// points to another index with the same manifests.
 pub(crate) fn release_to_repair<'a>(target: &Target<'a>) -> Option<&'a Release> {
-    let has_polled_fixed_tag = target.polled_digest().is_some();
-    if !has_polled_fixed_tag {
+    let has_polled_mutable_tag = target.polled_digest().is_some();
+    if !has_polled_mutable_tag {
         return None;
     }
     let active = target.active?;

@@ -22,8 +22,8 @@ use crate::{
     support::{text, time},
 };
 
-/// The status gets a note once a fixed tag has moved on from this many digests in a row before they
-/// reached `min-age`.
+/// The status gets a note once a mutable tag has moved on from this many digests in a row before
+/// they reached `min-age`.
 const MAX_EARLY_MOVES: u32 = 3;
 /// How often Belay asks again for the digest of a listed tag, until the registry gives one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(300);
@@ -73,7 +73,7 @@ impl Sightings {
                 }
                 Ok(_) | Err(NoSighting::Pending | NoSighting::ReadFailed(_)) => tags.push(old),
                 Err(NoSighting::Gone(_)) => {
-                    if !is_old_enough && target.settings.repo.fixed_tag().is_some() {
+                    if !is_old_enough && target.settings.repo.mutable_tag().is_some() {
                         early_moves = early_moves.saturating_add(1);
                     }
                 }
@@ -212,15 +212,15 @@ fn is_exempt(target: &Target<'_>, release: &Release) -> bool {
     if has_run && images(release).iter().all(|image| image.digest.is_some()) {
         return true;
     }
-    // A fixed tag may move on during an update, and the age of its earlier digest is then no longer
-    // tracked. Any other tag keeps its age, and so needs no exemption.
+    // A mutable tag may move on during an update, and the age of its earlier digest is then no
+    // longer tracked. Any other tag keeps its age, and so needs no exemption.
     version(release).is_digest() && approval::has_begun(target, release)
 }
 
-/// The images whose digests must be looked up. There are none for a fixed tag, because polling the
-/// source already returns its digest.
+/// The images whose digests must be looked up. There are none for a mutable tag, because polling
+/// the source already returns its digest.
 fn images_of(target: &Target<'_>, tag: &str) -> Vec<String> {
-    if target.settings.repo.fixed_tag().is_some() {
+    if target.settings.repo.mutable_tag().is_some() {
         return Vec::new();
     }
     // A registry's versions are named by their image tags, so the two tags are the same.
@@ -246,9 +246,9 @@ fn poll_digests(target: &Target<'_>, images: &[String], findings: &mut Findings)
 /// counts from the latest of those answers.
 fn current_sighting(target: &Target<'_>, tag: &str) -> Result<Sighting, NoSighting> {
     let mut sighting = Sighting { tag: tag.to_owned(), digests: Vec::new(), since: Timestamp::MIN };
-    if target.settings.repo.fixed_tag().is_some() {
+    if target.settings.repo.mutable_tag().is_some() {
         let Some(pin) = target.listed_version(tag).and_then(|version| version.pin.as_ref()) else {
-            // The fixed tag has moved on. No candidate has this digest, so it needs no message.
+            // The mutable tag has moved on. No candidate has this digest, so it needs no message.
             return Err(NoSighting::Gone(String::new()));
         };
         return Ok(Sighting { digests: vec![pin.digest.clone()], since: pin.since, ..sighting });
@@ -304,7 +304,7 @@ fn set_gate(selection: &mut Selection, tag: &str, gate: Gate, message: String) {
     }
 }
 
-/// Adds a note if a fixed tag keeps moving before any of its digests reaches `min-age`.
+/// Adds a note if a mutable tag keeps moving before any of its digests reaches `min-age`.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
     let Sightings { tags, early_moves } = read_stored(target);
     // Only a possible update has a sighting, so the note ends when no update is left.

@@ -80,10 +80,10 @@ fn report_gone(target: &Target<'_>, active: &Release, cause: &str, findings: &mu
     findings.note(Note::Withdrawn, message);
 }
 
-/// The version that the fixed tag has moved on to, and when it moved. After a rebuild, which pushes
-/// a new index with the same manifests, this can be the running version.
+/// The version that the mutable tag has moved on to, and when it moved. After a rebuild, which
+/// pushes a new index with the same manifests, this can be the running version.
 fn successor<'a>(target: &Target<'a>, active: &Release) -> Option<(&'a str, Timestamp)> {
-    let (current, pin) = target.fixed_tag_version()?;
+    let (current, pin) = target.mutable_tag_version()?;
     if current.tag == tag(active) && target.rebuild.is_none() {
         return None;
     }
@@ -202,7 +202,7 @@ fn running_images(target: &Target<'_>, active: &Release) -> Vec<String> {
     for image in images(active).iter().filter(|image| was_listed || image.digest.is_some()) {
         running.push(target.last_written_image(active, image));
 
-        // Check the tag without its digest too, unless it is the fixed tag, which the poll of the
+        // Check the tag without its digest too, unless it is the mutable tag, which the poll of the
         // source already checks.
         if let Ok(parsed) = image.asked.parse::<ImageRef>()
             && target.settings.repo.pinned_version(&parsed).is_none()
@@ -222,7 +222,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
         return Presence::Present;
     };
     let repo = &target.settings.repo;
-    // The poll of the source has already found this digest at the fixed tag.
+    // The poll of the source has already found this digest at the mutable tag.
     if target.polled_digest().is_some_and(|digest| image.ends_with(digest)) {
         return Presence::Present;
     }
@@ -230,10 +230,10 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
     // Some registries answer 404 when they deny access, so a 404 counts only while the source can
     // be read.
     let has_access = !repo.is_registry() || target.versions().is_some();
-    let is_fixed_tag_gone = matches!(repo, Source::FixedTag(..))
+    let is_mutable_tag_gone = matches!(repo, Source::MutableTag(..))
         && target.observed.source.value() == Some(&SourceAnswer::NotFound);
 
-    let answer = match target.fixed_tag_version() {
+    let answer = match target.mutable_tag_version() {
         Some((_, pin)) => {
             registry::look_up_digest_after_push(target, image, pin.since, interval, findings)
         }
@@ -244,7 +244,7 @@ fn check_registry(target: &Target<'_>, image: &str, findings: &mut Findings) -> 
             Presence::Gone(format!("the registry no longer has {image}"))
         }
         // The registry shows the digest and so allows access. Its 404 for the tag is thus real.
-        Some(Ok(ImageAnswer::Present { .. })) if is_fixed_tag_gone => {
+        Some(Ok(ImageAnswer::Present { .. })) if is_mutable_tag_gone => {
             Presence::Gone(format!("the registry no longer has the tag {repo}"))
         }
         Some(Ok(ImageAnswer::Present { .. })) if has_access => Presence::Present,

@@ -202,8 +202,8 @@ impl<'a> Target<'a> {
         intended
     }
 
-    /// The images to record in the Release of a fixed tag's digest. All followed containers get the
-    /// same one.
+    /// The images to record in the Release of a mutable tag's digest. All followed containers get
+    /// the same one.
     pub(crate) fn pinned_images(&self, image: &str, digest: &str) -> Vec<ContainerImage> {
         self.settings
             .containers
@@ -240,7 +240,7 @@ impl<'a> Target<'a> {
             let running = self.asked_image_of(container).parse::<ImageRef>().ok();
             let running_tag = running.as_ref().and_then(ImageRef::tag);
             let gets_first_containers_tag =
-                self.settings.repo.fixed_tag().is_some() || running_tag == first_tag;
+                self.settings.repo.mutable_tag().is_some() || running_tag == first_tag;
             let image = if gets_first_containers_tag {
                 repository.with_tag(image_tag)
             } else {

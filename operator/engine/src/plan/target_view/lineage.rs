@@ -100,8 +100,8 @@ impl<'a> Target<'a> {
         lineage
     }
 
-    /// All runs, oldest first. Those of a fixed tag without a digest are left out, because such an
-    /// image identifies no version.
+    /// All runs, oldest first. Those of a mutable tag without a digest are left out, because such
+    /// an image identifies no version.
     fn runs_in_order(&self) -> Vec<ReleaseRun<'a>> {
         let mut runs = Vec::new();
         for release in self.releases().filter(|release| !self.has_bare_tag(release)) {

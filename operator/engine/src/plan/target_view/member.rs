@@ -96,7 +96,7 @@ impl<'a> Member<'a> {
         self.settings.is_some_and(|settings| settings.repo == *repo)
     }
 
-    /// Its active Release. If its workload now names the fixed tag without a digest, this is the
+    /// Its active Release. If its workload now names the mutable tag without a digest, this is the
     /// Release that ran last.
     pub(crate) fn active_or_replaced(&self) -> Option<&'a Release> {
         if self.active.is_some() {

@@ -84,7 +84,7 @@ pub(super) struct Target<'a> {
     pub(super) group: &'a GroupView,
     /// The other members of its group.
     pub(super) peers: Vec<Member<'a>>,
-    /// Set if the fixed tag points to a rebuild of a Release's image. It is worked out from the
+    /// Set if the mutable tag points to a rebuild of a Release's image. It is worked out from the
     /// rest of the `Target`, so [`Self::new`] leaves it empty and `plan` fills it in.
     pub(super) rebuild: Option<&'a Rebuild>,
     /// The copy from which Belay puts the settings back after `kubectl rollout undo`.

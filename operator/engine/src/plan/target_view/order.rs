@@ -24,7 +24,7 @@ impl Target<'_> {
 
     /// Whether only the history orders the two, and `release` was deployed first. That is also so
     /// for tags that differ only in a commit, such as `1.4.2-4f1c9a2`. Digests have rules of their
-    /// own, because the fixed tag can return to one.
+    /// own, because the mutable tag can return to one.
     pub(crate) fn is_earlier_commit(&self, release: &Release, other: &Release) -> bool {
         let rank = self.rank(release);
         let other_rank = self.rank(other);

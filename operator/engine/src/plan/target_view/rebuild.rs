@@ -15,7 +15,7 @@ use crate::{
     stored::digests::Digests,
 };
 
-/// The fixed tag points to a new index that has the same manifests as a Release's image.
+/// The mutable tag points to a new index that has the same manifests as a Release's image.
 pub(crate) struct Rebuild {
     /// The digest of the new index.
     pub(crate) index: String,
@@ -44,39 +44,39 @@ impl Target<'_> {
         is_known.then(|| with_digest(&image.asked, stored_digest))
     }
 
-    /// The digest that the fixed tag points to. After a rebuild, it is not the digest of the tag's
-    /// version.
+    /// The digest that the mutable tag points to. After a rebuild, it is not the digest of the
+    /// tag's version.
     pub(crate) fn polled_digest(&self) -> Option<&str> {
-        let (_, pin) = self.fixed_tag_version()?;
+        let (_, pin) = self.mutable_tag_version()?;
         Some(self.rebuild.map_or(&pin.digest, |rebuild| &rebuild.index))
     }
 
-    /// `image` with the digest that the fixed tag now points to, if that is another index of
+    /// `image` with the digest that the mutable tag now points to, if that is another index of
     /// `version` and the registry has deleted `image`.
     pub(crate) fn rebuilt_image(&self, version: &str, image: &str) -> Option<String> {
-        let (current, _) = self.fixed_tag_version()?;
+        let (current, _) = self.mutable_tag_version()?;
         let index = self.polled_digest()?;
         let digest = digest_of(image)?;
         let is_replaced = current.tag == version && digest != index && self.is_gone(image);
         is_replaced.then(|| with_digest(image, index))
     }
 
-    /// The fixed tag's image, pinned to this digest.
-    pub(crate) fn fixed_tag_image(&self, digest: &str) -> Option<String> {
-        let fixed_tag = self.settings.repo.fixed_tag()?;
+    /// The mutable tag's image, pinned to this digest.
+    pub(crate) fn mutable_tag_image(&self, digest: &str) -> Option<String> {
+        let mutable_tag = self.settings.repo.mutable_tag()?;
         let repository = self.repository().ok()?;
-        Some(repository.with_tag(&format!("{fixed_tag}@{digest}")))
+        Some(repository.with_tag(&format!("{mutable_tag}@{digest}")))
     }
 
-    /// The labels and manifests of a digest of the fixed tag. They never change, so an answer of
+    /// The labels and manifests of a digest of the mutable tag. They never change, so an answer of
     /// any age counts.
     pub(crate) fn digest_details(&self, digest: &str) -> Option<&ImageDetails> {
-        let image = self.fixed_tag_image(digest)?;
+        let image = self.mutable_tag_image(digest)?;
         let answer = self.observed.images.get(&image)?.value()?;
         answer.details()
     }
 
-    /// What the registry has said about a digest of the fixed tag.
+    /// What the registry has said about a digest of the mutable tag.
     fn answers_about<'s>(&'s self, version: &'s str) -> impl Iterator<Item = &'s ImageAnswer> {
         self.observed.images.iter().filter_map(move |(image, answer)| {
             let image = image.parse().ok()?;

@@ -105,7 +105,7 @@ impl<'a> Target<'a> {
             .is_some_and(|releases| releases.iter().any(|release| name(release) == wanted))
     }
 
-    /// Whether a Release has the fixed tag without a digest. Going there would deploy the newest
+    /// Whether a Release has the mutable tag without a digest. Going there would deploy the newest
     /// push.
     pub(crate) fn has_bare_tag(&self, release: &Release) -> bool {
         images(release).iter().any(|image| self.settings.repo.is_unpinned(&image.asked))

@@ -32,8 +32,8 @@ impl<'a> Target<'a> {
 
         match self.observed.source.value()? {
             SourceAnswer::Found { releases, .. } => {
-                // If the fixed tag points to a mere rebuild of a Release's image, the plan acts as
-                // if it still pointed to that Release.
+                // If the mutable tag points to a mere rebuild of a Release's image, the plan acts
+                // as if it still pointed to that Release.
                 Some(self.rebuild.map_or(releases, |rebuild| &rebuild.versions))
             }
             _ => None,
@@ -57,8 +57,8 @@ impl<'a> Target<'a> {
         self.operator.timings.image_recheck_interval
     }
 
-    /// The version that the fixed tag points to, with its digest.
-    pub(crate) fn fixed_tag_version(&self) -> Option<(&'a ListedVersion, &'a Pin)> {
+    /// The version that the mutable tag points to, with its digest.
+    pub(crate) fn mutable_tag_version(&self) -> Option<(&'a ListedVersion, &'a Pin)> {
         self.versions()?.pinned()
     }
 
@@ -176,7 +176,7 @@ impl<'a> Target<'a> {
         RankedTag { tag, rank: version.rank.without_commit(&self.settings.tag_pattern) }
     }
 
-    /// Whether a followed container has the bare tag, which is the fixed tag without a digest.
+    /// Whether a followed container has the bare tag, which is the mutable tag without a digest.
     pub(crate) fn runs_bare_tag(&self) -> bool {
         self.settings
             .containers

@@ -183,7 +183,7 @@ impl<'a> AnnotationReader<'a> {
         let containers = self.choose_containers(workload);
         let target = self.parse_target(workload);
         let scaled_object = self.parse_scaled_object();
-        let fixed_tag = repo.as_ref().and_then(Source::fixed_tag);
+        let mutable_tag = repo.as_ref().and_then(Source::mutable_tag);
         let is_registry = repo.as_ref().is_some_and(Source::is_registry);
 
         // Which versions count.
@@ -193,8 +193,8 @@ impl<'a> AnnotationReader<'a> {
         let range = self.parse_rule::<Range>(Key::Range);
         let prereleases = self.parse_flag(Key::Prereleases).unwrap_or(false);
         let min_age = self.parse_duration(Key::MinAge);
-        if fixed_tag.is_some() {
-            self.check_for_fixed_tag();
+        if mutable_tag.is_some() {
+            self.check_for_mutable_tag();
         } else if is_registry {
             self.check_for_registry(tag_template.as_ref());
             // A registry lists image tags, so `tag-template` also serves as the pattern that
@@ -208,14 +208,14 @@ impl<'a> AnnotationReader<'a> {
         let mut digest = self.parse_flag(Key::Digest);
         let wants_digest = digest == Some(true);
         let image_check = self.parse_image_check(features, wants_digest);
-        let needs_digest = fixed_tag.is_some() || (is_registry && min_age.as_secs() > 0);
+        let needs_digest = mutable_tag.is_some() || (is_registry && min_age.as_secs() > 0);
         if needs_digest && image_check == ImageCheck::Skip {
             let problem = "a mutable tag, and min-age for a registry, need the registry's digests";
             self.reject(Key::ImageCheck, problem);
         }
 
         // When an update may start. Pinning ensures that the approved image is the one that runs.
-        let gates = self.parse_gates(fixed_tag.is_some());
+        let gates = self.parse_gates(mutable_tag.is_some());
         let pins_approved_image = gates.approval.is_some() && image_check == ImageCheck::Required;
         if digest.is_none() && (needs_digest || pins_approved_image) {
             digest = Some(true);
@@ -229,8 +229,8 @@ impl<'a> AnnotationReader<'a> {
         let mode = self.parse_mode();
 
         // What a person has stopped or allowed.
-        let hold = self.parse_hold(fixed_tag);
-        let allow = self.parse_tag(Key::Allow).map(|tag| normalize_version(tag, fixed_tag));
+        let hold = self.parse_hold(mutable_tag);
+        let allow = self.parse_tag(Key::Allow).map(|tag| normalize_version(tag, mutable_tag));
         let take_over = self.parse(Key::TakeOver, managers::parse_take_over).unwrap_or_default();
         let adopt = self.parse(Key::Adopt, managers::parse_adopt);
 
@@ -368,13 +368,13 @@ impl<'a> AnnotationReader<'a> {
         Some(text.to_owned())
     }
 
-    fn parse_hold(&mut self, fixed_tag: Option<&str>) -> Option<Hold> {
+    fn parse_hold(&mut self, mutable_tag: Option<&str>) -> Option<Hold> {
         let text = self.parse_tag(AnnotationKey::Hold)?;
         match text.as_str() {
             "true" => Some(Hold::Running),
             // `false` means "not held". No release would have that tag.
             "false" => None,
-            _ => Some(Hold::Tag(normalize_version(text, fixed_tag))),
+            _ => Some(Hold::Tag(normalize_version(text, mutable_tag))),
         }
     }
 
@@ -438,7 +438,7 @@ impl<'a> AnnotationReader<'a> {
     }
 
     /// Rejects the annotations that make no sense if `repo` names a mutable tag.
-    fn check_for_fixed_tag(&mut self) {
+    fn check_for_mutable_tag(&mut self) {
         use AnnotationKey as Key;
 
         for key in [Key::TagPattern, Key::TagTemplate, Key::Range] {
@@ -491,13 +491,13 @@ impl<'a> AnnotationReader<'a> {
         annotated.unwrap_or(default_deadline(progress_deadline))
     }
 
-    fn parse_gates(&mut self, is_fixed_tag: bool) -> GateSettings {
+    fn parse_gates(&mut self, is_mutable_tag: bool) -> GateSettings {
         // The parsers below record their problems with all the others. Remember where they will
         // begin, so that they can be split off again.
         let earlier_problem_count = self.problems.len();
 
         let approval = self.parse_choice(AnnotationKey::Approval);
-        if is_fixed_tag && approval.is_some_and(|approval| approval != Approval::All) {
+        if is_mutable_tag && approval.is_some_and(|approval| approval != Approval::All) {
             self.reject(AnnotationKey::Approval, "digests are neither minor nor major; use all");
         }
         let window = self.parse(AnnotationKey::Window, str::parse::<Windows>);
@@ -514,8 +514,8 @@ impl<'a> AnnotationReader<'a> {
 }
 
 /// Rewrites a digest of the mutable tag in the form that Releases store. Other text stays as it is.
-fn normalize_version(text: String, fixed_tag: Option<&str>) -> String {
-    let Some(tag) = fixed_tag else { return text };
+fn normalize_version(text: String, mutable_tag: Option<&str>) -> String {
+    let Some(tag) = mutable_tag else { return text };
 
     // Users may write the digest alone, or after a tag or an image and `@`.
     let digest = digest_of(&text).unwrap_or(&text);

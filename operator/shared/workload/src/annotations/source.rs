@@ -16,7 +16,7 @@ pub enum Source {
     /// The tags of an image repository.
     Registry(Repository),
     /// The digest of one tag, which is pushed again and again.
-    FixedTag(Repository, String),
+    MutableTag(Repository, String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,7 +26,7 @@ pub struct InvalidSource(&'static str);
 const SCHEME: &str = "oci://";
 
 impl Source {
-    /// Whether the versions come from a registry, which includes those of a fixed tag.
+    /// Whether the versions come from a registry, which includes those of a mutable tag.
     pub fn is_registry(&self) -> bool {
         !matches!(self, Self::Github(_))
     }
@@ -34,36 +34,36 @@ impl Source {
     /// The image repository, if the versions come from a registry.
     pub fn repository(&self) -> Option<&Repository> {
         match self {
-            Self::Registry(repository) | Self::FixedTag(repository, _) => Some(repository),
+            Self::Registry(repository) | Self::MutableTag(repository, _) => Some(repository),
             Self::Github(_) => None,
         }
     }
 
-    pub fn fixed_tag(&self) -> Option<&str> {
+    pub fn mutable_tag(&self) -> Option<&str> {
         match self {
-            Self::FixedTag(_, tag) => Some(tag),
+            Self::MutableTag(_, tag) => Some(tag),
             Self::Github(_) | Self::Registry(_) => None,
         }
     }
 
-    /// The version of an image that is pinned to a digest of the fixed tag.
+    /// The version of an image that is pinned to a digest of the mutable tag.
     pub fn pinned_version(&self, image: &ImageRef) -> Option<String> {
-        let fixed_tag = self.fixed_tag()?;
-        if image.tag().is_some_and(|tag| tag != fixed_tag) {
+        let mutable_tag = self.mutable_tag()?;
+        if image.tag().is_some_and(|tag| tag != mutable_tag) {
             return None;
         }
 
-        let version = VersionId::pinned(fixed_tag, image.digest()?)?;
+        let version = VersionId::pinned(mutable_tag, image.digest()?)?;
         Some(version.to_string())
     }
 
-    /// Whether an image names the fixed tag without a digest, so that it is unknown which build a
+    /// Whether an image names the mutable tag without a digest, so that it is unknown which build a
     /// node will pull.
     pub fn is_unpinned(&self, image: &str) -> bool {
-        let Some(fixed_tag) = self.fixed_tag() else { return false };
+        let Some(mutable_tag) = self.mutable_tag() else { return false };
         let Ok(image) = image.parse::<ImageRef>() else { return false };
 
-        image.digest().is_none() && image.pulled_tag() == fixed_tag
+        image.digest().is_none() && image.pulled_tag() == mutable_tag
     }
 
     /// Whether `text`, such as the source of a Release's revision, names this source.
@@ -78,7 +78,7 @@ impl Source {
     pub fn revision_type(&self) -> &'static str {
         match self {
             Self::Github(_) => "github",
-            Self::Registry(_) | Self::FixedTag(..) => "container_image",
+            Self::Registry(_) | Self::MutableTag(..) => "container_image",
         }
     }
 
@@ -86,7 +86,7 @@ impl Source {
     /// `tags of ghcr.io/acme/web`.
     pub fn describe(annotation: &str) -> String {
         match annotation.strip_prefix(SCHEME) {
-            Some(image) if matches!(annotation.parse(), Ok(Self::FixedTag(..))) => {
+            Some(image) if matches!(annotation.parse(), Ok(Self::MutableTag(..))) => {
                 format!("digest of {image}")
             }
             Some(repository) => format!("tags of {repository}"),
@@ -114,7 +114,7 @@ impl FromStr for Source {
         }
 
         Ok(match image.tag() {
-            Some(tag) => Self::FixedTag(repository, tag.to_owned()),
+            Some(tag) => Self::MutableTag(repository, tag.to_owned()),
             None => Self::Registry(repository),
         })
     }
@@ -125,7 +125,7 @@ impl fmt::Display for Source {
         match self {
             Self::Github(repo) => repo.fmt(f),
             Self::Registry(repository) => write!(f, "{SCHEME}{repository}"),
-            Self::FixedTag(repository, tag) => write!(f, "{SCHEME}{repository}:{tag}"),
+            Self::MutableTag(repository, tag) => write!(f, "{SCHEME}{repository}:{tag}"),
         }
     }
 }

@@ -19,7 +19,7 @@ const SHORT_DIGITS: usize = 12;
 /// A user must type at least this many digits to name a digest.
 const MIN_TYPED_DIGITS: usize = 7;
 
-/// Names a version: `v1.2.0`, or `main@sha256:4f1c9a2b3d5e` for one digest of a fixed tag.
+/// Names a version: `v1.2.0`, or `main@sha256:4f1c9a2b3d5e` for one digest of a mutable tag.
 ///
 /// This text is stored in Releases, blocks, candidates and messages. The digest is shortened so
 /// that people can read and type it, so it does not prove what an image contains. Pinning and
@@ -29,7 +29,7 @@ const MIN_TYPED_DIGITS: usize = 7;
 pub struct VersionId(String);
 
 impl VersionId {
-    /// Names one digest of a fixed tag. Returns `None` unless `tag` is valid and `digest` is
+    /// Names one digest of a mutable tag. Returns `None` unless `tag` is valid and `digest` is
     /// `sha256:` with at least twelve digits.
     pub fn pinned(tag: &str, digest: &str) -> Option<Self> {
         let digits = short_digits(tag, digest)?;
@@ -40,8 +40,8 @@ impl VersionId {
         &self.0
     }
 
-    /// Returns the fixed tag and the digits of its digest. Git tags and image tags cannot contain a
-    /// colon, so an ordinary tag is never mistaken for a digest.
+    /// Returns the mutable tag and the digits of its digest. Git tags and image tags cannot contain
+    /// a colon, so an ordinary tag is never mistaken for a digest.
     fn split_digest(&self) -> Option<(&str, &str)> {
         let (tag, digest) = self.0.split_once('@')?;
         if digest.len() != ALGORITHM.len() + SHORT_DIGITS {

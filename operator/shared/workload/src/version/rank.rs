@@ -28,7 +28,7 @@ pub struct Rank {
 pub enum TagKind {
     Version,
     Commit,
-    /// One digest of a fixed tag. It is neither above nor below any other release.
+    /// One digest of a mutable tag. It is neither above nor below any other release.
     Digest(VersionId),
     /// A person has chosen it at this time, and it counts as another tag. It stands just above that
     /// version, or just below it if it is a preview.
@@ -137,7 +137,7 @@ impl Rank {
 
     /// Whether moving from `current` to this release is a downgrade, or may be one. Moving from a
     /// version to `latest`, a branch, a digest or another product always counts as one. So does
-    /// leaving a digest of a fixed tag, and leaving a release that has a publication time for one
+    /// leaving a digest of a mutable tag, and leaving a release that has a publication time for one
     /// that cannot be compared with it.
     pub fn is_downgrade_from(&self, current: &Self) -> bool {
         if current.is_digest() {

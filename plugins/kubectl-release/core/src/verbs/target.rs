@@ -94,7 +94,7 @@ impl Target {
     /// labels.
     pub(super) fn resolve_version(&self, text: &str) -> Result<String, Error> {
         let source = self.live.source(&self.prefix);
-        let Some(mutable_tag) = source.as_ref().and_then(Source::fixed_tag) else {
+        let Some(mutable_tag) = source.as_ref().and_then(Source::mutable_tag) else {
             return Ok(text.to_owned());
         };
 

@@ -116,7 +116,7 @@ impl Comparison {
 
     fn add(&mut self, kind: Kind) {
         let number = self.next_number();
-        let first = if kind == Kind::FixedTag { 0 } else { number };
+        let first = if kind == Kind::MutableTag { 0 } else { number };
         self.set(&format!("object-{number}x"), kind, first);
         if kind == Kind::Count {
             self.chart.insert(format!("object-{number}x-hpa"), (Kind::Autoscaler, Some(9999)));
@@ -126,7 +126,7 @@ impl Comparison {
     /// Puts an object into the chart, with the Job or CronJob that shares its image.
     fn set(&mut self, name: &str, kind: Kind, number: u16) {
         self.chart.insert(name.to_owned(), (kind, Some(number)));
-        if kind == Kind::FixedTag {
+        if kind == Kind::MutableTag {
             self.chart.insert(format!("{name}-cron"), (Kind::CronJob, Some(number)));
         } else if Kind::VERSIONED.contains(&kind) {
             self.chart.retain(|other, _| !other.starts_with(&format!("{name}-")));
@@ -198,7 +198,7 @@ impl Comparison {
                     }
                     continue;
                 }
-                (Kind::Count | Kind::FixedTag, 7 | 8) => Some(0),
+                (Kind::Count | Kind::MutableTag, 7 | 8) => Some(0),
                 (_, 7 | 8) if Kind::VERSIONED.contains(&kind) => {
                     number_in(&live).map(|version| version.max(2) - 1)
                 }

@@ -32,14 +32,14 @@ pub(super) enum Kind {
     PodImage,
     /// An [`Kind::Image`] without the annotation.
     Unfollowed,
-    /// The number is the digest of a fixed tag, or 0 for the bare tag.
-    FixedTag,
+    /// The number is the digest of a mutable tag, or 0 for the bare tag.
+    MutableTag,
     Count,
     /// The HPA of a [`Kind::Count`].
     Autoscaler,
     /// Has the image of a [`Kind::Image`], and its version in the name.
     Job,
-    /// Has the image of a [`Kind::FixedTag`].
+    /// Has the image of a [`Kind::MutableTag`].
     CronJob,
 }
 
@@ -52,7 +52,7 @@ impl Kind {
         Self::AtomicMap,
         Self::CustomList,
         Self::Image,
-        Self::FixedTag,
+        Self::MutableTag,
         Self::Count,
     ];
 
@@ -64,7 +64,7 @@ impl Kind {
 
     /// Whether Belay's operator sets its image.
     pub(super) fn is_followed(self) -> bool {
-        matches!(self, Self::Image | Self::PodImage | Self::FixedTag)
+        matches!(self, Self::Image | Self::PodImage | Self::MutableTag)
     }
 
     /// Whether it comes and goes with another object, and only Helm writes it.
@@ -76,8 +76,10 @@ impl Kind {
     fn image(self, name: &str, number: u16) -> String {
         let repository = name.split_inclusive('x').next().unwrap_or(name);
         match (self, number) {
-            (Self::FixedTag | Self::CronJob, 0) => format!("{repository}:edge"),
-            (Self::FixedTag | Self::CronJob, _) => format!("{repository}:edge@sha256:{number:064}"),
+            (Self::MutableTag | Self::CronJob, 0) => format!("{repository}:edge"),
+            (Self::MutableTag | Self::CronJob, _) => {
+                format!("{repository}:edge@sha256:{number:064}")
+            }
             _ => format!("{repository}:{number}.0.0"),
         }
     }
@@ -128,7 +130,7 @@ impl Kind {
                 let pointer = "/spec/jobTemplate/spec/template/spec/containers/0/image";
                 ("batch/v1", "CronJob", "spec", spec, pointer)
             }
-            Self::Image | Self::PodImage | Self::Unfollowed | Self::FixedTag => {
+            Self::Image | Self::PodImage | Self::Unfollowed | Self::MutableTag => {
                 let spec = deployment(1, &self.image(name, number), env("a"));
                 ("apps/v1", "Deployment", "spec", spec, "/spec/template/spec/containers/0/image")
             }

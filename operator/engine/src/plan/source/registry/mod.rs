@@ -70,9 +70,10 @@ pub(crate) fn look_up_awaited<'a>(
     Some(answer)
 }
 
-/// Whether the fixed tag has moved since the answer. The registry may have dropped the digest then.
+/// Whether the mutable tag has moved since the answer. The registry may have dropped the digest
+/// then.
 fn is_from_before_push(target: &Target<'_>, answer: &Fact<ImageAnswer>) -> bool {
-    let Some((_, pin)) = target.fixed_tag_version() else { return false };
+    let Some((_, pin)) = target.mutable_tag_version() else { return false };
     // If the move seems to lie in the future, every answer would be too old, however often Belay
     // asked again.
     answer.read_time() < pin.since && time::whole_second(pin.since) <= target.now
@@ -182,9 +183,9 @@ pub(crate) fn describe_throttling(anonymous: bool) -> &'static str {
 }
 
 /// The version and revision labels of an image that has been checked. They become the message of
-/// the revision in its Release. Only the Releases of a fixed tag record them.
+/// the revision in its Release. Only the Releases of a mutable tag record them.
 pub(crate) fn labels(target: &Target<'_>, image: &str) -> Option<String> {
-    let fixed_tag = target.settings.repo.fixed_tag()?;
+    let mutable_tag = target.settings.repo.mutable_tag()?;
     let answer = target.observed.images.get(image)?.value()?;
-    answer.details()?.format_labels(fixed_tag)
+    answer.details()?.format_labels(mutable_tag)
 }

@@ -18,10 +18,10 @@ use crate::{
 };
 
 /// Whether a Rollback avoids a Release whose images are gone. An automatic one always does. For a
-/// fixed tag, a user's Rollback without `force` does too, because registries often delete untagged
-/// digests.
+/// mutable tag, a user's Rollback without `force` does too, because registries often delete
+/// untagged digests.
 pub(crate) fn avoids_gone_images(target: &Target<'_>, rollback: &Rollback) -> bool {
-    is_system(rollback) || (target.settings.repo.fixed_tag().is_some() && !rollback.spec.force)
+    is_system(rollback) || (target.settings.repo.mutable_tag().is_some() && !rollback.spec.force)
 }
 
 /// Whether the images of an earlier Release can still be deployed.
@@ -145,7 +145,7 @@ impl PastImage {
     }
 }
 
-/// Whether pods with a fixed tag's previous digest still run, because the current rollout has not
+/// Whether pods with a mutable tag's previous digest still run, because the current rollout has not
 /// finished. Kubernetes keeps those pods if the pod template returns to that digest, so they need
 /// no pull.
 fn still_serves(target: &Target<'_>, release: &Release) -> bool {

@@ -31,7 +31,7 @@ pub(super) fn write_running_tag(used: &ImageUse, advice: &Advice) -> Option<Step
     let setup = &used.setup;
     let has_file = setup.is_applied_by_kubectl || setup.keel_policy.is_some();
     let source = advice.setting(AnnotationKey::Repo).and_then(|repo| repo.parse::<Source>().ok());
-    let has_mutable_tag = source.is_some_and(|source| source.fixed_tag().is_some());
+    let has_mutable_tag = source.is_some_and(|source| source.mutable_tag().is_some());
     if !has_file || setup.helm_release.is_some() || setup.is_updated || has_mutable_tag {
         return None;
     }

@@ -158,7 +158,7 @@ impl AwaitedVersion {
         }
 
         let source = view.live.as_ref().and_then(|live| live.source(&view.prefix));
-        let mutable_tag = source.as_ref().and_then(Source::fixed_tag);
+        let mutable_tag = source.as_ref().and_then(Source::mutable_tag);
         let digits = text.trim_start_matches("sha256:");
         let is_digest = digits.len() >= MIN_DIGEST_DIGITS
             && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -168,7 +168,8 @@ impl AwaitedVersion {
         {
             let name = &view.snapshot.name;
             return Err(Error::usage(format!(
-                "--for {given}: {name} follows the tag {mutable_tag}, so only a digest names one push"
+                "--for {given}: {name} follows the tag {mutable_tag}, so only a digest names one \
+                 push"
             )));
         }
 

@@ -22,7 +22,7 @@ fn following(name: &str, image: &str) -> Workload {
 
 #[tokio::test]
 async fn a_pipeline_learns_what_became_of_its_push_and_a_person_goes_back_by_label() -> Result<()> {
-    let bed = Bed::new("fixed").await?;
+    let bed = Bed::new("mutable").await?;
     let (first, first_name) = bed.push_main("build-1").await?;
     bed.create(&following("web", &bed.image("main")), "helm").await?;
     let webhook = Webhook::start()?;
@@ -111,7 +111,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn targets_share_one_head_for_each_tag_and_a_flood_of_hints_is_one_poll() -> Result<()> {
-        let bed = Bed::new("fixedcost").await?;
+        let bed = Bed::new("mutablecost").await?;
         let plan = FaultPlan::new();
         let registry = &bed.world.registry;
         let relay = Relay::start(&plan, registry.host()).await?;
@@ -159,7 +159,7 @@ mod exhaustive {
 
     #[tokio::test]
     async fn an_age_survives_a_restart_and_a_deleted_tag_is_announced() -> Result<()> {
-        let bed = Bed::new("fixedage").await?;
+        let bed = Bed::new("mutableage").await?;
         let (_, first) = bed.push_main("aged-1").await?;
         let web = following("web", &bed.image("main")).annotation("belay.dev/min-age", "1h");
         bed.create(&web, "helm").await?;

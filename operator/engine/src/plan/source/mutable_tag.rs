@@ -1,4 +1,4 @@
-//! The rules that only a fixed tag needs.
+//! The rules that only a mutable tag needs.
 //!
 //! Its versions are digests, which have no order, and the source shows only the current one. So the
 //! tag may return to a digest that ran before, or move on while an update is half done.
@@ -37,7 +37,7 @@ const ANSWER_CHECK_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
 /// The message of a stall if a followed container runs another repository or tag. All followed
 /// containers get the same digest, which would not apply to that one.
 pub(crate) fn describe_unrelated_images(target: &Target<'_>) -> Option<String> {
-    let Source::FixedTag(repository, _) = &target.settings.repo else { return None };
+    let Source::MutableTag(repository, _) = &target.settings.repo else { return None };
     let first = target.asked_image()?;
     let unrelated = target.settings.containers.iter().find(|container| {
         let Ok(image) = target.asked_image_of(container).parse::<ImageRef>() else { return false };
@@ -87,7 +87,7 @@ pub(crate) fn why_unsteady(
 /// first, because its migration has started or another member already runs it. `selection` is about
 /// the newer digest.
 pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> Option<Versions> {
-    let (current, _) = target.fixed_tag_version()?;
+    let (current, _) = target.mutable_tag_version()?;
     let active_since = open_activation(target.active?)?.start_time.0;
     let migrated = last_migration(target, active_since);
     let updates = migrated.into_iter().chain(moved_by_peer(target, active_since));
@@ -113,11 +113,11 @@ pub(crate) fn unfinished_update(target: &Target<'_>, selection: &Selection) -> O
         return None;
     }
 
-    let fixed_tag = target.settings.repo.fixed_tag()?;
+    let mutable_tag = target.settings.repo.mutable_tag()?;
     let digest = image.digest.clone()?;
     // The source no longer says since when the tag had this digest. The update began after the
     // active Release did, so that time takes its place.
-    Some(Versions::from_fixed_tag(fixed_tag, Pin { digest, since: active_since }))
+    Some(Versions::from_mutable_tag(mutable_tag, Pin { digest, since: active_since }))
 }
 
 /// The Release that another member has moved ahead to, and when. `active_since` is when this target
@@ -135,7 +135,7 @@ fn moved_by_peer<'a>(
         // target last ran that digest. Otherwise the other member is the one that is behind.
         let is_ahead = moved >= active_since
             && activations(release).iter().all(|run| end_time(run).is_some_and(|end| end < moved));
-        // A Release from before the target followed a fixed tag is not a version of that tag.
+        // A Release from before the target followed a mutable tag is not a version of that tag.
         (is_ahead && version(release).is_digest()).then_some((release, moved))
     })
 }
@@ -153,7 +153,7 @@ fn last_migration<'a>(
     let (release, last) = migrations.max_by_key(|(_, record)| {
         (record.since, matches!(record.outcome, MigrationOutcome::Failed(_)))
     })?;
-    // A Release from before the target followed a fixed tag is not a version of that tag.
+    // A Release from before the target followed a mutable tag is not a version of that tag.
     let is_under_way =
         last.outcome.is_under_way() && last.since > active_since && version(release).is_digest();
     is_under_way.then_some((release, last.since))
@@ -161,7 +161,7 @@ fn last_migration<'a>(
 
 /// Adds notes if new pods could pull any image, or if a rollback would have no digest to go to.
 pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
-    if target.settings.repo.fixed_tag().is_none() {
+    if target.settings.repo.mutable_tag().is_none() {
         return;
     }
     if target.runs_bare_tag() {

@@ -62,7 +62,7 @@ impl Case {
         };
         self.registry.extend([pinned(letter), image("main")].map(|name| (name, answer.clone())));
         let pin = Pin { digest: digest(letter), since: at(self.now) };
-        let answer = SourceAnswer::from_tags(Versions::from_fixed_tag("main", pin));
+        let answer = SourceAnswer::from_tags(Versions::from_mutable_tag("main", pin));
         self.observed.source = Fact::known(answer, at(self.now));
     }
 
@@ -408,7 +408,10 @@ fn containers_with_unrelated_digests_are_refused(#[case] other: &str) {
 #[case("digest", "false")]
 #[case("image-check", "skip")]
 #[case::a_typo_must_not_deploy("minage", "72h")]
-fn settings_that_a_fixed_tag_does_not_support_are_refused(#[case] name: &str, #[case] value: &str) {
+fn settings_that_a_mutable_tag_does_not_support_are_refused(
+    #[case] name: &str,
+    #[case] value: &str,
+) {
     let mut case = Case::on_bare_main();
     case.workload().annotations.insert(format!("belay.dev/{name}"), value.to_owned());
     assert!(!writes_workload(&case.work(HOUR)));
