@@ -13,10 +13,9 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "belay.labels" . | nindent 4 }}
-  {{- if and (eq .Values.scope "cluster") (ne (toString .Values.registry.readPullSecrets) "false") }}
+  {{- with include "belay.chartValues" . }}
   annotations:
-    # `kubectl release` repeats this list when it advises one more entry.
-    pull-secret-namespaces: {{ join "," .Values.registry.pullSecretNamespaces | quote }}
+    chart-values: {{ . | quote }}
   {{- end }}
 spec:
   replicas: {{ .Values.replicas | default 1 }}

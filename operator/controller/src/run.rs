@@ -1,18 +1,18 @@
 //! Runs the operator: it checks the CRDs, takes the Lease, starts the watches and reconciles.
 
 mod build;
+mod lease;
 
 use std::{sync::Arc, time::Duration};
 
 use anyhow::anyhow;
-use belay_adapters::cluster::{Election, Leadership, LeaseSettings, Role, check_crds};
-use belay_api::annotations::AnnotationKey;
+use belay_adapters::cluster::{Election, Leadership, Role, check_crds};
 use belay_connect::error_chain;
 use belay_engine::settings::Settings;
 use tokio::{sync::mpsc, task::JoinSet};
 
 pub use self::build::OperatorParts;
-use self::build::build_operator;
+use self::{build::build_operator, lease::lease_settings};
 pub use crate::handle::OperatorHandle;
 use crate::{admin::NotReady, key::Key, queue, stores::Stores, watch::Watches};
 
@@ -40,8 +40,8 @@ pub async fn operate(
     }
 
     let instance = parts.settings.instance.clone();
-    let election =
-        Election::start(parts.client.clone(), parts.clock.clock(), lease_settings(&parts));
+    let lease = lease_settings(&parts.settings, &parts.options, parts.poller_settings.interval);
+    let election = Election::start(parts.client.clone(), parts.clock.clock(), lease);
     let leadership = election.leadership();
     handle.set_not_ready(NotReady::ReadingLease { name: instance.clone() });
 
@@ -84,26 +84,6 @@ async fn wait_for_lost_leadership(leadership: &Leadership, instance: &str) -> an
             anyhow!("{by} has taken the Lease {instance}; after a restart this replica stands by")
         }
         _ => anyhow!("the leader election ended, which it never should"),
-    }
-}
-
-fn lease_settings(parts: &OperatorParts) -> LeaseSettings {
-    let (namespace, name) = parts.settings.instance.split_once('/').unwrap_or_default();
-
-    // `kubectl release` reads these annotations, to learn how often the operator polls and which
-    // version of it runs.
-    let interval = belay_api::Duration::from_secs(parts.poller_settings.interval.as_secs().max(1));
-    let annotations = [
-        (AnnotationKey::PollInterval, interval.to_string()),
-        (AnnotationKey::Build, belay_connect::build::version_with_commit()),
-    ];
-
-    LeaseSettings {
-        annotations: annotations.map(|(key, value)| (parts.settings.prefix.key(key), value)).into(),
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
-        holder: parts.options.lease_holder.clone(),
-        duration: parts.options.lease_duration,
     }
 }
 

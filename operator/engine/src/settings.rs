@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::{AnnotationPrefix, Duration};
+use belay_api::{AnnotationPrefix, Duration, settings::PublishedSettings};
 use serde::{Deserialize, Serialize};
 
 use crate::workload::WorkloadKind;
@@ -68,6 +68,36 @@ impl Settings {
         Some(format!(
             "Belay changes nothing here until you add {namespace} to writeNamespaces in Belay's values"
         ))
+    }
+
+    /// What the operator that holds the Lease as `holder` shows there to every user.
+    pub fn to_published(&self, holder: &str) -> PublishedSettings {
+        PublishedSettings {
+            holder: holder.to_owned(),
+            field_manager: self.field_manager.clone(),
+            migrate_from: self.migrate_from.clone(),
+            image_check_skip: self.image_check_skip,
+            migrations: self.migrations,
+            delete_stuck_pods: self.delete_stuck_pods,
+            failure_logs: self.failure_logs,
+            revert_window: self.revert_window,
+            max_concurrent_rollouts: self.max_concurrent_rollouts,
+        }
+    }
+
+    /// Replaces the settings that an operator publishes.
+    pub(crate) fn with_published(self, published: &PublishedSettings) -> Self {
+        Self {
+            field_manager: published.field_manager.clone(),
+            migrate_from: published.migrate_from.clone(),
+            image_check_skip: published.image_check_skip,
+            migrations: published.migrations,
+            delete_stuck_pods: published.delete_stuck_pods,
+            failure_logs: published.failure_logs,
+            revert_window: published.revert_window,
+            max_concurrent_rollouts: published.max_concurrent_rollouts,
+            ..self
+        }
     }
 }
 

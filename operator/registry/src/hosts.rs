@@ -249,6 +249,20 @@ impl HostPolicy {
         }
     }
 
+    /// Predicts whether an operator with this policy may contact `url`, for a program outside the
+    /// cluster. A name that looks public may still have a private address, which only the operator
+    /// can tell.
+    pub fn predict(&self, url: &str) -> Result<(), HostRefusal> {
+        let url: Url = url.parse().map_err(|_| HostRefusal::InvalidUrl)?;
+        self.check(&url)?;
+
+        let Endpoint { host, .. } = Endpoint::from_url(&url).ok_or(HostRefusal::InvalidUrl)?;
+        if is_cluster_name(&host) && !self.lists_host(&host) {
+            return Err(HostRefusal::PrivateAddress { host, is_link_local: false });
+        }
+        Ok(())
+    }
+
     fn is_private_name(&self, host: &str) -> bool {
         self.private_names.iter().any(|name| host == name || host.ends_with(&format!(".{name}")))
     }
@@ -296,6 +310,12 @@ impl HostPolicy {
     fn lists_host(&self, host: &str) -> bool {
         self.allowed.iter().any(|allowed| allowed.host == host)
     }
+}
+
+/// Whether a name, such as that of a Service, resolves only inside a cluster.
+fn is_cluster_name(host: &str) -> bool {
+    let has_suffix = [".svc", ".local"].iter().any(|suffix| host.ends_with(suffix));
+    parse_address(host).is_none() && (has_suffix || !host.contains('.'))
 }
 
 fn contains_endpoint(hosts: &[AllowedHost], url: &Url) -> bool {
@@ -370,6 +390,18 @@ mod tests {
 
     fn policy(allowed: &[&str]) -> HostPolicy {
         HostPolicy::new(allowed.iter().map(|host| host.parse().unwrap()))
+    }
+
+    #[rstest]
+    #[case::public("https://chat.example/", true)]
+    #[case::public_address("https://[2606:4700::1]/", true)]
+    #[case::private_address("https://[fd00::1]/", false)]
+    #[case::service("https://chat/", false)]
+    #[case::service_with_domain("https://other.ops.svc.cluster.local./", false)]
+    #[case::listed_service("https://chat.ops.svc/", true)]
+    #[case::no_url("chat.example/hooks", false)]
+    fn a_prediction_knows_the_names_inside_a_cluster(#[case] url: &str, #[case] is_allowed: bool) {
+        assert_eq!(policy(&["chat.ops.svc"]).predict(url).is_ok(), is_allowed);
     }
 
     #[rstest]

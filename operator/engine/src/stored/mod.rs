@@ -50,6 +50,7 @@ pub const ANNOTATIONS: &[(AnnotationKey, Form, &[Carrier])] = &[
     (AnnotationKey::RunCauses, Json, &[Release]),
     (AnnotationKey::SavedStatus, Json, &[Release, Rollback]),
     (AnnotationKey::Schema, Value, &[Crd]),
+    (AnnotationKey::Settings, Json, &[Lease]),
     (AnnotationKey::Sightings, Json, &[ReleaseTarget]),
 ];
 
@@ -77,6 +78,8 @@ pub mod sightings;
 pub(crate) mod source_last_read;
 pub(crate) mod template_change;
 
+// The operator's Lease has this one, and no plan reads it.
+pub use belay_api::settings;
 // The post-renderer reads these too, and it does not use the engine.
 pub use belay_workload::stored::{chosen, helm_upgrade, migration, piped};
 

@@ -73,6 +73,7 @@ impl Namespace {
             namespace: own.observed.namespace.clone(),
             prefix: own.settings.prefix.clone(),
             is_frozen: self.is_frozen,
+            published: Ok(own.settings.to_published("pod")),
             own: own.to_stored(),
             others: self.peers(index).map(World::to_stored).collect(),
         };

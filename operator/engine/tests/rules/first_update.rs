@@ -6,7 +6,7 @@ use belay_engine::{
     notification::EventKind,
     plan::{
         Step,
-        forecast::{Change, Next, StoredMember, StoredTarget, forecast},
+        forecast::{Change, Next, forecast},
     },
     stored::deploy::DeployRequest,
 };
@@ -16,6 +16,7 @@ use crate::{
     act::writes_workload,
     anew::recreate,
     case::{Case, DAY, HOUR, at, held_by, image},
+    forecast::stored,
     mutable_tag::pinned,
     news::{brief, news},
 };
@@ -121,20 +122,6 @@ fn the_first_pin_waits() {
     assert!(case.moves(30).is_empty());
     case.complete();
     assert_eq!(case.moves(10).first(), Some(&pinned('a')));
-}
-
-fn stored(case: &Case) -> StoredTarget {
-    let observed = &case.observed;
-    let own = StoredMember {
-        name: "web".to_owned(),
-        workload: observed.workload.value().cloned().flatten().unwrap(),
-        target: observed.target.value().cloned().flatten(),
-        releases: observed.releases.value().cloned().unwrap(),
-        rollbacks: Vec::new(),
-    };
-    let prefix = case.settings.prefix.clone();
-    let namespace = observed.namespace.clone();
-    StoredTarget { namespace, prefix, is_frozen: false, own, others: Vec::new() }
 }
 
 #[test]

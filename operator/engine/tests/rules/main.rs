@@ -29,6 +29,7 @@ mod events;
 mod failure_log;
 mod failures;
 mod first_update;
+mod forecast;
 mod foreign_image;
 mod foreign_rollout;
 mod forward;

@@ -47,6 +47,7 @@ const FILES: &[(&str, &str)] = &files![
     "mark-without-start",
     "outage-log",
     "1bb4606",
+    "settings",
 ];
 
 pub(crate) fn samples() -> impl Iterator<Item = (&'static str, Sample)> {

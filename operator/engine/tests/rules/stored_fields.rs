@@ -13,7 +13,7 @@ use belay_engine::stored::{
     healthy_template::HealthyTemplate, held::SettingsCopy, held_by::HoldRecord,
     helm_upgrade::UpgradeMark, hold_log::LoggedHold, journal::Journal, migration::MigrationRecord,
     outage_log::LoggedOutage, pause_owner::PauseClaim, piped::Piped, run_causes::Cause,
-    saved_status::StatusCopy, sightings::Sightings,
+    saved_status::StatusCopy, settings::PublishedSettings, sightings::Sightings,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -150,6 +150,7 @@ fn read(stored: &Stored, value: &Value) -> Option<Value> {
             through::<StatusCopy<RollbackStatus>>(value)
         }
         AnnotationKey::SavedStatus => through::<StatusCopy<ReleaseStatus>>(value),
+        AnnotationKey::Settings => json!(PublishedSettings::parse(text)),
         AnnotationKey::Sightings => json!(Sightings::parse(text)),
         _ => return None,
     })

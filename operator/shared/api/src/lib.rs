@@ -10,6 +10,7 @@
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
 pub mod annotations;
+pub mod chart_values;
 pub mod conditions;
 pub mod crd;
 pub mod duration;
@@ -22,6 +23,7 @@ pub mod reference;
 pub mod release;
 pub mod rollback;
 mod schema;
+pub mod settings;
 pub mod shell;
 // Many editors and ignore files skip a folder that is called `target`.
 #[path = "release_target/mod.rs"]

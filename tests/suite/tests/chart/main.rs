@@ -5,6 +5,7 @@ mod accidents;
 mod agreement;
 mod around;
 mod bed;
+mod chart_values;
 mod company;
 mod crds;
 mod deny;

@@ -33,6 +33,7 @@ mod quiet;
 mod rollback;
 mod run;
 mod scene;
+mod settings;
 mod shown;
 mod state;
 mod status;

@@ -4,11 +4,12 @@
 //! the change on a copy of the stored objects, and runs the operator's own plan on that copy until
 //! an update begins. It assumes that each rollout succeeds.
 //!
-//! `stored` derives the operator's settings, `source` stands in for GitHub and the registry,
+//! `operator` has the operator's settings, `source` stands in for GitHub and the registry,
 //! `member` for the API server, and `rehearsal` for the controller and the clock.
 
 mod change;
 mod member;
+mod operator;
 mod rehearsal;
 mod rest;
 mod source;
@@ -22,7 +23,7 @@ pub use self::{
     change::{Change, needs_own_allow},
     stored::{StoredMember, StoredTarget},
 };
-use crate::support::time::whole_second;
+use crate::{settings::Settings, support::time::whole_second};
 
 /// What the operator will do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,7 +95,22 @@ impl Forecast {
 
 /// Predicts what the operator does after `change`, for a target and its whole group.
 pub fn forecast(stored: &StoredTarget, change: Change<'_>, now: Timestamp) -> Forecast {
-    match Rehearsal::new(stored, change, whole_second(now)) {
+    let forecast = rehearse(stored, &stored.settings(), change, now);
+    if let Err(why) = &stored.published
+        && forecast != rehearse(stored, &stored.strictest_settings(), change, now)
+    {
+        return Forecast::unknown(format!("it depends on the operator's settings, and {why}"));
+    }
+    forecast
+}
+
+fn rehearse(
+    stored: &StoredTarget,
+    settings: &Settings,
+    change: Change<'_>,
+    now: Timestamp,
+) -> Forecast {
+    match Rehearsal::new(stored, settings, change, whole_second(now)) {
         Ok(rehearsal) => rehearsal.run(),
         Err(next) => Forecast { delays: Vec::new(), next },
     }

@@ -38,7 +38,7 @@ pub(super) struct Rehearsal<'a> {
     pub(super) change: Change<'a>,
     /// In the order of [`StoredTarget::members`].
     pub(super) members: Vec<Member>,
-    settings: Settings,
+    pub(super) settings: &'a Settings,
     group: Arc<Group>,
     dry_runs: BTreeMap<String, Arc<DryRun>>,
     is_frozen: bool,
@@ -56,13 +56,13 @@ impl<'a> Rehearsal<'a> {
     /// Fails with the answer if that needs no plan.
     pub(super) fn new(
         stored: &'a StoredTarget,
+        settings: &'a Settings,
         change: Change<'a>,
         now: Timestamp,
     ) -> Result<Self, Next> {
-        let settings = stored.settings();
         let observed = stored.observe(now);
         let target =
-            Target::new(&observed, &settings, now).map_err(|why| Next::Unknown(why.to_string()))?;
+            Target::new(&observed, settings, now).map_err(|why| Next::Unknown(why.to_string()))?;
         if target.settings.mode == Mode::Observe {
             let mode = || format!("Belay only observes {}, because of its mode", stored.own.name);
             return Err(Next::Observed(target.why_read_only().unwrap_or_else(mode)));
@@ -74,7 +74,7 @@ impl<'a> Rehearsal<'a> {
             let observed = member.observe(&stored.namespace, neighbours, now);
             let mut changed = member.clone();
             change.make(&mut changed, stored, now);
-            Member::new(changed, observed, change, &settings, now)
+            Member::new(changed, observed, change, settings, now)
         });
         let members: Vec<_> = members.collect();
 
@@ -92,7 +92,7 @@ impl<'a> Rehearsal<'a> {
             doubts: doubts_about_age(&target, change),
             is_manual: target.settings.is_manual,
             checks_images: target.settings.image_check == ImageCheck::Required,
-            settings: settings.clone(),
+            settings,
         })
     }
 
@@ -110,7 +110,7 @@ impl<'a> Rehearsal<'a> {
 
     /// What a member's last plan has seen.
     pub(super) fn target<'t>(&'t self, member: &'t Member) -> Option<Target<'t>> {
-        Target::new(&member.observed, &self.settings, self.now).ok()
+        Target::new(&member.observed, self.settings, self.now).ok()
     }
 
     fn come_to_rest(&mut self) -> ControlFlow<Next> {
@@ -137,19 +137,22 @@ impl<'a> Rehearsal<'a> {
         let member = &mut self.members[index];
         member.observe(neighbours, self.now);
         member.observed.automation.dry_runs.clone_from(&self.dry_runs);
-        let plan = plan(&member.observed, &self.settings, self.now);
+        let plan = plan(&member.observed, self.settings, self.now);
 
-        if let Some(version) = migrates_to(&plan) {
+        // An operator that may run no migration stalls at the same gate.
+        if self.settings.migrations
+            && let Some(version) = migrates_to(&plan)
+        {
             return Break(self.begin_update(version, true));
         }
         if let Some(Step::Apply(intent)) = &plan.step {
-            if !member.accepts(intent, &self.settings, self.now) {
+            if !member.accepts(intent, self.settings, self.now) {
                 return Continue(true);
             }
             self.note_apply(index, intent)?;
         }
 
-        let mut has_changed = self.members[index].write(&plan, &self.settings, self.now);
+        let mut has_changed = self.members[index].write(&plan, self.settings, self.now);
         for lookup in &plan.lookups {
             has_changed |= match lookup {
                 Lookup::DryRun { target, intent } => self.dry_run(target, intent),
@@ -183,7 +186,7 @@ impl<'a> Rehearsal<'a> {
         let Some(member) = members.find(|member| member.stored.name == name) else { return false };
 
         self.dry_runs.remove(name);
-        if member.accepts(intent, &self.settings, self.now) {
+        if member.accepts(intent, self.settings, self.now) {
             let accepted = DryRun { intent: intent.clone(), at: self.now };
             self.dry_runs.insert(name.to_owned(), accepted.into());
         }

@@ -85,13 +85,34 @@ impl Rehearsal<'_> {
         }
 
         let mut members = self.with_originals();
-        if let Some(stall) = members.find_map(|(member, original)| stall_of(member, original)) {
+        if let Some(stall) = members.find_map(|(member, original)| self.stall_of(member, original))
+        {
             return stall;
         }
         if is_undecided || open.iter().any(|candidate| candidate.gate.is_none()) {
             return Next::Unknown("it depends on facts that only the operator has".to_owned());
         }
         Next::Waiting(self.waiting_versions())
+    }
+
+    /// A stall that stops updates. One that the operator does not report yet may come from a fact
+    /// that only the operator has, unless the operator's settings are the cause.
+    fn stall_of(&self, member: &Member, original: &StoredMember) -> Option<Next> {
+        let reason = member.stored.stall()?;
+        if reason.is_ended_by_update()
+            || matches!(reason, StalledReason::BreakerOpen | StalledReason::CannotCompare)
+        {
+            return None;
+        }
+
+        let name = original.name.clone();
+        let is_forbidden =
+            reason == StalledReason::MigrationCannotStart && !self.settings.migrations;
+        Some(if is_forbidden || original.stall() == Some(reason) {
+            Next::Stalled { member: name, reason }
+        } else {
+            Next::Unknown(format!("{name} may stall ({reason})"))
+        })
     }
 
     fn refusal_of_request(&self) -> Option<String> {
@@ -127,22 +148,4 @@ fn lost_update<'s>(member: &Member, original: &'s StoredMember) -> Option<&'s st
             && !member.stored.candidate(&candidate.tag).is_some_and(is_update)
     };
     Some(&original.candidates().iter().find(is_lost)?.tag)
-}
-
-/// A stall that stops updates. One that the operator does not report yet may only come from a
-/// setting that no object shows.
-fn stall_of(member: &Member, original: &StoredMember) -> Option<Next> {
-    let reason = member.stored.stall()?;
-    if reason.is_ended_by_update()
-        || matches!(reason, StalledReason::BreakerOpen | StalledReason::CannotCompare)
-    {
-        return None;
-    }
-
-    let name = original.name.clone();
-    Some(if original.stall() == Some(reason) {
-        Next::Stalled { member: name, reason }
-    } else {
-        Next::Unknown(format!("{name} may stall ({reason})"))
-    })
 }

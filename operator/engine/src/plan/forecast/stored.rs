@@ -1,17 +1,14 @@
-//! The objects that a forecast starts from, and what they reveal about the operator.
+//! The objects that a forecast starts from.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, Rollback,
     annotations::AnnotationKey,
     conditions::find_true,
+    settings::PublishedSettings,
     target::{CandidateStatus, Gate, Note, StalledReason, TargetStatus},
 };
-use belay_workload::loan::BORROWER;
 use jiff::Timestamp;
 
 use crate::{
@@ -22,8 +19,6 @@ use crate::{
         TargetRecord, WorkloadFacts,
     },
     selection::Versions,
-    settings::{Settings, Timings},
-    workload::WorkloadKind,
 };
 
 /// What the cluster stores about a target and its group.
@@ -33,6 +28,8 @@ pub struct StoredTarget {
     pub prefix: AnnotationPrefix,
     /// Whether the namespace is known to have the annotation `hold`.
     pub is_frozen: bool,
+    /// The settings on its operator's Lease, or why they are unknown.
+    pub published: Result<PublishedSettings, String>,
     pub own: StoredMember,
     /// The other members of its group.
     pub others: Vec<StoredMember>,
@@ -56,28 +53,6 @@ impl StoredTarget {
 
     pub(super) fn is_in_group(&self) -> bool {
         self.own.workload.annotation(&self.prefix, AnnotationKey::Group).is_some()
-    }
-
-    /// The settings of the target's operator. Where the objects do not show one, this allows the
-    /// most, because the operator reports what it forbids as a stall.
-    pub fn settings(&self) -> Settings {
-        let defaults = Settings::default();
-        let instance = self.own.status().and_then(|status| status.instance.clone());
-        // Only the operator applies the annotation `release`. Helm may borrow it with an image.
-        let mut owners = self.members().flat_map(|member| &member.workload.annotation_owners);
-        let applier = owners.find(|owner| owner.applies && owner.manager != BORROWER);
-
-        Settings {
-            prefix: self.prefix.clone(),
-            instance: instance.unwrap_or(defaults.instance),
-            field_manager: applier.map_or(defaults.field_manager, |owner| owner.manager.clone()),
-            image_check_skip: true,
-            migrations: true,
-            kinds: WorkloadKind::FOLLOWABLE.into(),
-            write_namespaces: self.own.has_note(Note::NamespaceNotListed).then(BTreeSet::new),
-            timings: Timings { image_recheck_interval: None, ..defaults.timings },
-            ..Settings::default()
-        }
     }
 
     /// What the operator would observe of the target itself.

@@ -241,6 +241,9 @@ table! {
         PollInterval = "poll-interval", WrittenByBelay,
         /// On the operator's Lease: the version and the commit of the operator that holds it.
         Build = "build", WrittenByBelay,
+        /// On the operator's Lease: the settings with which `kubectl release` predicts what the
+        /// operator will do. They name no host, namespace or Secret.
+        Settings = "settings", WrittenByBelay,
         /// On a workload: the last request of `kubectl release deploy`, and the operator's answer.
         Deploy = "deploy", WrittenByBelay,
         /// On a Release: who has chosen it with `kubectl release deploy`, and which kind of tags

@@ -134,8 +134,12 @@ fn failed_run_with_log(release: &Release) -> Option<LogSubject> {
 }
 
 fn describe_missing_log(snapshot: &Snapshot, version: &str) -> String {
-    // The user may not be allowed to read the operator's Deployment.
-    if operator_of(snapshot).is_some_and(|operator| operator.has_option("failure-logs")) {
+    // The user may be allowed to read only the operator's Lease, or only its Deployment.
+    let keeps_logs = match snapshot.lease.settings(snapshot.status()) {
+        Ok(settings) => settings.failure_logs,
+        Err(_) => operator_of(snapshot).is_some_and(|operator| operator.values.failure_logs),
+    };
+    if keeps_logs {
         return format!("No log of {version} was kept.");
     }
     format!(

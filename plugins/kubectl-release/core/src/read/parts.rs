@@ -26,7 +26,7 @@ pub struct SnapshotParts {
     pub surroundings: bool,
     /// The autoscaler and the workloads left behind. Finding them lists the whole namespace.
     pub neighbours: bool,
-    /// Whether its operator runs.
+    /// Whether its operator runs, and with which settings.
     pub lease: bool,
 }
 

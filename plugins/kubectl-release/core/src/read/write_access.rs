@@ -20,9 +20,9 @@ impl Cluster {
     pub(super) async fn add_write_access(&self, snapshot: &mut Snapshot) {
         let Some(operator) = operator_of(snapshot) else { return };
         let namespace = snapshot.namespace.as_str();
-        let is_listed = operator.write_namespaces().is_some_and(|list| list.contains(&namespace));
+        let is_listed = operator.listed_namespaces().contains(&snapshot.namespace);
 
-        let (gone, lacks_binding) = futures::join!(self.find_gone_namespaces(operator), async {
+        let (gone, lacks_binding) = futures::join!(self.find_gone_namespaces(&operator), async {
             is_listed
                 && matches!(self.has_binding(namespace, &operator.write_role()).await, Ok(false))
         });
@@ -31,8 +31,8 @@ impl Cluster {
     }
 
     /// Returns the listed namespaces that are known not to exist.
-    pub async fn find_gone_namespaces(&self, operator: OperatorDeployment<'_>) -> Vec<String> {
-        let listed = operator.write_namespaces().unwrap_or_default();
+    pub async fn find_gone_namespaces(&self, operator: &OperatorDeployment) -> Vec<String> {
+        let listed = operator.listed_namespaces();
         if listed.is_empty() {
             return Vec::new();
         }
@@ -42,8 +42,9 @@ impl Cluster {
         let Ok(present) = self.list(&api_resource::<Namespace>(), None, &params).await else {
             return Vec::new();
         };
-        let is_gone = |name: &&str| present.iter().all(|namespace| namespace.name_any() != *name);
-        listed.into_iter().filter(is_gone).map(str::to_owned).collect()
+        let is_gone =
+            |name: &&String| present.iter().all(|namespace| namespace.name_any() != **name);
+        listed.iter().filter(is_gone).cloned().collect()
     }
 
     /// Whether a RoleBinding in the namespace refers to this role.

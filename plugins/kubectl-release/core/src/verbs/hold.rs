@@ -90,6 +90,7 @@ async fn hold_target(
         group: true,
         releases: needs_history,
         rollbacks: has_plan,
+        lease: has_plan,
         member_snapshots: needs_history,
         ..SnapshotParts::default()
     };

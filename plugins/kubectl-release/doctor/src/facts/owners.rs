@@ -46,8 +46,8 @@ pub(super) fn check_owners(
         let manager = owner.manager();
         let mut message = format!("{manager} owns {field}, so Belay will not update it");
         let mut level = Level::Error;
-        // Without the operator's Deployment, its settings are unknown. `migrateFrom` is for the
-        // manager of a previous operator, so the doubt does not extend to kubectl.
+        // The values of the operator's chart may be unknown. `migrateFrom` is for the manager of a
+        // previous operator, so the doubt does not extend to kubectl.
         if operator_of(target.snapshot).is_none() && !is_kubectl(manager) {
             message += ", unless the operator's migrateFrom names that manager";
             level = Level::Warning;
@@ -85,9 +85,9 @@ fn may_take_from(
     let setting = |key| live.annotation(target.prefix, key).unwrap_or_default();
     let take_over = setting(AnnotationKey::TakeOver).split(',');
     let take_over: Vec<_> = take_over.map(|manager| manager.trim().to_owned()).collect();
-    let migrate_from = operator_of(target.snapshot)
-        .and_then(|operator| operator.option_values("migrate-from-field-manager").pop());
-    let tools = DeploymentTools { migrate_from, take_over: &take_over };
+    let migrate_from =
+        operator_of(target.snapshot).and_then(|operator| operator.values.migrate_from);
+    let tools = DeploymentTools { migrate_from: migrate_from.as_deref(), take_over: &take_over };
 
     // The API server gives every field to `before-first-apply` after `managedFields` were cleared,
     // so that manager stands for nobody's choice of an image.

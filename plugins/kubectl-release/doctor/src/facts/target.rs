@@ -500,11 +500,19 @@ mod tests {
         let status = TargetStatus { instance, ..TargetStatus::default() };
         let mut snapshot = snapshot(&[entry("image-bot", "Apply", &image())], status);
         if let Some(manager) = migrate_from {
-            let args = [format!("--migrate-from-field-manager={manager}")];
-            let operator = json!({
-                "metadata": { "namespace": "ops", "name": "belay-operator" },
-                "spec": { "template": { "spec": { "containers": [{ "args": args }] } } },
+            let registry = json!({
+                "readPullSecrets": false, "hasOwnLogin": false,
+                "credentialsFor": [], "mirrored": [],
             });
+            let values = json!({
+                "annotationPrefix": "belay.dev", "isNamespaced": false, "kinds": ["Deployment"],
+                "migrateFrom": manager, "migrations": false, "failureLogs": false, "allowHosts": [],
+                "hasProxy": false, "notificationSecrets": [], "registry": registry,
+            });
+            let operator = json!({ "metadata": {
+                "namespace": "ops", "name": "belay-operator",
+                "annotations": { "chart-values": values.to_string() },
+            } });
             snapshot.operator_deployments =
                 Fact::Known(vec![serde_json::from_value(operator).unwrap()]);
         }

@@ -80,11 +80,14 @@ pub(super) async fn check(
 
     let mut gone_namespaces = Vec::new();
     for deployment in operators.items() {
-        findings.extend(notifications::check(cluster, deployment).await);
+        let Some(operator) = OperatorDeployment::new(deployment) else {
+            findings.push(report_unknown_values(deployment));
+            continue;
+        };
+        findings.extend(notifications::check(cluster, &operator).await);
 
-        let operator = OperatorDeployment(deployment);
-        let gone = cluster.find_gone_namespaces(operator).await;
-        findings.extend(write_access::check(cluster, operator, &gone, namespace).await);
+        let gone = cluster.find_gone_namespaces(&operator).await;
+        findings.extend(write_access::check(cluster, &operator, &gone, namespace).await);
         gone_namespaces.extend(gone);
     }
     InstallationReport { findings, operators, gone_namespaces, server_version }
@@ -194,6 +197,17 @@ fn check_readiness(operator: &Deployment, flags: &ClusterFlags) -> Finding {
         format!("logs deploy/{name} -n {namespace}")
     };
     Finding::new(Check::Operator, Level::Error, NO_OBJECT, message).with_fix(flags.kubectl(fix))
+}
+
+fn report_unknown_values(operator: &Deployment) -> Finding {
+    let message = format!(
+        "the Deployment {}/{} does not show Belay's values, so its notifications and \
+         writeNamespaces are not checked",
+        operator.namespace().unwrap_or_default(),
+        operator.name_any()
+    );
+    let fix = "upgrade Belay's chart, and set the operator's options with values other than env";
+    warning(Check::Operator, message).with_fix(fix)
 }
 
 /// Checks that the plugin and the operator are the same build.

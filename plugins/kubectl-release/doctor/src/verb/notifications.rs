@@ -1,16 +1,12 @@
 //! Checks the Secrets of the webhooks for notifications. It never prints any part of one.
 
-use std::{net::Ipv4Addr, ops::RangeInclusive};
+use std::ops::RangeInclusive;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use belay_connect::file::decode_text;
-use belay_plugin_core::{
-    Cluster, ErrorClass,
-    facts::{setup::OperatorDeployment, snapshot::slim::Deployment},
-};
-use http::Uri;
+use belay_plugin_core::{Cluster, ErrorClass, facts::setup::OperatorDeployment};
+use belay_registry::{HostPolicy, HostRefusal};
 use k8s_openapi::api::core::v1::Secret;
-use kube::ResourceExt as _;
 
 use crate::facts::{Check, Finding, Level, NO_OBJECT};
 
@@ -40,27 +36,16 @@ const HOST_NOT_ALLOWED: Flaw = Flaw {
 const INVALID_KEY: Flaw =
     Flaw { problem: "has no valid key", fix: "set key to 24 to 64 bytes in base64, or remove it" };
 
-/// The server that an address names.
-#[derive(Debug)]
-struct Endpoint {
-    has_tls: bool,
-    host: String,
-    port: u16,
-}
-
-pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Finding> {
-    let namespace = operator.namespace().unwrap_or_default();
-    let secrets = cluster.namespaced::<Secret>(&namespace);
-    let operator = OperatorDeployment(operator);
-    let allowed_hosts = operator.option_values("allow-host");
+pub(super) async fn check(cluster: &Cluster, operator: &OperatorDeployment) -> Vec<Finding> {
+    let OperatorDeployment { namespace, values, .. } = operator;
+    let secrets = cluster.namespaced::<Secret>(namespace);
+    let hosts = HostPolicy::new(values.allow_hosts.iter().filter_map(|host| host.parse().ok()));
 
     let mut findings = Vec::new();
-    for folder in operator.option_values("notify-dir") {
-        // The chart mounts each Secret in a folder of its name.
-        let name = folder.rsplit('/').next().unwrap_or(folder);
+    for name in &values.notification_secrets {
         let attempt = format!("get secrets \"{name}\"");
         let read = cluster.request(&attempt, secrets.get_opt(name)).await;
-        let flaw = read.as_ref().ok().and_then(|secret| find_flaw(secret.as_ref(), &allowed_hosts));
+        let flaw = read.as_ref().ok().and_then(|secret| find_flaw(secret.as_ref(), &hosts));
         let (level, state) = match read {
             Ok(_) => match flaw {
                 Some(flaw) => (Level::Error, format!("{}, so nothing is sent", flaw.problem)),
@@ -82,17 +67,14 @@ pub(super) async fn check(cluster: &Cluster, operator: &Deployment) -> Vec<Findi
     findings
 }
 
-/// Describes what the operator would refuse in a Secret. A name that looks public may still resolve
-/// to a private address, which only the operator can tell.
-fn find_flaw(secret: Option<&Secret>, allowed_hosts: &[&str]) -> Option<Flaw> {
+/// Describes what the operator would refuse in a Secret.
+fn find_flaw(secret: Option<&Secret>, hosts: &HostPolicy) -> Option<Flaw> {
     let Some(secret) = secret else { return Some(NO_SECRET) };
-    let Some(endpoint) = text_of(secret, "url").as_deref().and_then(Endpoint::parse) else {
-        return Some(NO_URL);
-    };
-
-    let needs_permission = !endpoint.has_tls || endpoint.looks_internal();
-    if needs_permission && !allowed_hosts.iter().any(|entry| endpoint.is_allowed_by(entry)) {
-        return Some(HOST_NOT_ALLOWED);
+    let Some(url) = text_of(secret, "url") else { return Some(NO_URL) };
+    match hosts.predict(&url) {
+        Ok(()) => {}
+        Err(HostRefusal::InvalidUrl) => return Some(NO_URL),
+        Err(_) => return Some(HOST_NOT_ALLOWED),
     }
 
     if !secret.data.as_ref()?.contains_key("key") {
@@ -115,49 +97,6 @@ fn text_of(secret: &Secret, key: &str) -> Option<String> {
 fn is_signing_key(text: &str) -> bool {
     let bytes = STANDARD.decode(text.strip_prefix(SIGNING_KEY_PREFIX).unwrap_or(text));
     bytes.is_ok_and(|bytes| SIGNING_KEY_LENGTHS.contains(&bytes.len()))
-}
-
-impl Endpoint {
-    /// Parses an address. Returns `None` for one with a user or a password, which the operator
-    /// refuses.
-    fn parse(address: &str) -> Option<Self> {
-        let uri: Uri = address.parse().ok()?;
-        if uri.authority()?.as_str().contains('@') {
-            return None;
-        }
-
-        let (has_tls, default_port) = match uri.scheme_str()? {
-            "http" => (false, 80),
-            "https" => (true, 443),
-            _ => return None,
-        };
-        Some(Self {
-            has_tls,
-            host: uri.host()?.trim_end_matches('.').to_ascii_lowercase(),
-            port: uri.port_u16().unwrap_or(default_port),
-        })
-    }
-
-    fn looks_internal(&self) -> bool {
-        if let Ok(address) = self.host.parse::<Ipv4Addr>() {
-            return address.is_private() || address.is_loopback() || address.is_link_local();
-        }
-        // A name without a dot, such as that of a Service, resolves only inside the cluster. A host
-        // with a colon is an IPv6 address, and not such a name.
-        !self.host.contains(['.', ':'])
-            || [".svc", ".local"].iter().any(|suffix| self.host.ends_with(suffix))
-    }
-
-    /// Whether an entry of the chart's `allowHosts` allows this server. Only an entry with
-    /// `http://` allows plain HTTP.
-    fn is_allowed_by(&self, entry: &str) -> bool {
-        let allowed = Self::parse(entry).or_else(|| Self::parse(&format!("https://{entry}")));
-        allowed.is_some_and(|allowed| {
-            (self.has_tls || !allowed.has_tls)
-                && allowed.host == self.host
-                && allowed.port == self.port
-        })
-    }
 }
 
 #[cfg(test)]
@@ -193,7 +132,8 @@ mod tests {
             .map(|(name, text)| (name.to_owned(), ByteString(text.into())));
         let secret = Secret { data: Some(data.collect()), ..Secret::default() };
 
-        match find_flaw(Some(&secret), &["http://chat.ops.svc:8065", "10.0.0.7"]) {
+        let allowed = ["http://chat.ops.svc:8065", "10.0.0.7"].map(|host| host.parse().unwrap());
+        match find_flaw(Some(&secret), &HostPolicy::new(allowed)) {
             Some(Flaw { problem, fix }) => {
                 assert!(!word.is_empty() && problem.contains(word), "{problem}");
                 assert!(fix.contains(word), "{fix}");

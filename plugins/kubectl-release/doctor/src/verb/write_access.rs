@@ -12,7 +12,7 @@ use crate::facts::{Check, Finding, Level, NO_OBJECT};
 /// so that one team's `doctor` does not fail for another team's namespace.
 pub(super) async fn check(
     cluster: &Cluster,
-    operator: OperatorDeployment<'_>,
+    operator: &OperatorDeployment,
     gone: &[String],
     scope: Option<&str>,
 ) -> Vec<Finding> {
@@ -35,9 +35,9 @@ pub(super) async fn check(
         findings.push(report(Level::Warning, message));
     }
 
-    let mut namespaces = operator.write_namespaces().unwrap_or_default();
-    namespaces.retain(|name| scope.is_none_or(|scope| scope == *name));
-    namespaces.retain(|name| !gone.iter().any(|gone| gone == name));
+    let mut namespaces = operator.listed_namespaces().to_vec();
+    namespaces.retain(|name| scope.is_none_or(|scope| scope == name));
+    namespaces.retain(|name| !gone.contains(name));
     let role = operator.write_role();
     let answers = join_all(namespaces.iter().map(|name| cluster.has_binding(name, &role))).await;
     for (name, answer) in namespaces.iter().zip(answers) {
@@ -56,11 +56,11 @@ pub(super) async fn check(
     findings
 }
 
-fn describe_places(operator: OperatorDeployment<'_>) -> String {
-    match operator.write_namespaces().as_deref() {
+fn describe_places(operator: &OperatorDeployment) -> String {
+    match operator.values.write_namespaces.as_deref() {
         Some([]) => "nowhere, because writeNamespaces is empty".to_owned(),
         Some(listed) => format!("only in writeNamespaces: {}", listed.join(", ")),
-        None if operator.is_namespaced() => "only in its own namespace".to_owned(),
+        None if operator.values.is_namespaced => "only in its own namespace".to_owned(),
         None => "in all namespaces".to_owned(),
     }
 }

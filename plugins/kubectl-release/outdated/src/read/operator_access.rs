@@ -3,14 +3,11 @@
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use belay_api::AnnotationPrefix;
+use belay_api::{AnnotationPrefix, chart_values::SecretKey};
 use belay_connect::file;
 use belay_plugin_core::{
     Cluster,
-    facts::{
-        setup::{OperatorDeployment, RoleBinding, operator::HOME},
-        snapshot::slim::Deployment,
-    },
+    facts::setup::{OperatorDeployment, RoleBinding, operator::HOME},
 };
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Api, ResourceExt as _, api::ListParams};
@@ -22,7 +19,7 @@ pub(crate) const AUTHORITY_SECRET: &str = "registry-ca";
 
 pub(crate) struct OperatorAccess {
     /// It is absent if the cluster has no operator at all.
-    pub deployment: Option<Deployment>,
+    pub deployment: Option<OperatorDeployment>,
     /// Whether it lacks the RoleBinding with which it may read the pods' pull secrets.
     pub lacks_binding: bool,
     /// If it does not trust the registry's authority yet, a name that no Secret beside it has.
@@ -32,8 +29,8 @@ pub(crate) struct OperatorAccess {
 }
 
 impl OperatorAccess {
-    pub(crate) fn operator(&self) -> Option<OperatorDeployment<'_>> {
-        self.deployment.as_ref().map(OperatorDeployment)
+    pub(crate) fn operator(&self) -> Option<&OperatorDeployment> {
+        self.deployment.as_ref()
     }
 }
 
@@ -45,31 +42,33 @@ pub(crate) async fn read_operator_access(
     prefix: &AnnotationPrefix,
     needs: &RegistryNeeds,
 ) -> Option<OperatorAccess> {
-    let mut operators = cluster.list_operators_with_fallback(None).await.ok()?;
-    if operators.is_empty() {
+    let deployments = cluster.list_operators_with_fallback(None).await.ok()?;
+    if deployments.is_empty() {
         return read_before_installation(cluster, needs).await;
     }
 
-    operators.retain(|deployment| OperatorDeployment(deployment).follows(namespace, prefix));
-    let [deployment] = <[Deployment; 1]>::try_from(operators).ok()?;
-    let operator = OperatorDeployment(&deployment);
+    // An operator whose values are unknown may be the one that follows the namespace.
+    let mut operators: Vec<_> =
+        deployments.iter().map(OperatorDeployment::new).collect::<Option<_>>()?;
+    operators.retain(|operator| operator.follows(namespace, prefix));
+    let [operator] = <[OperatorDeployment; 1]>::try_from(operators).ok()?;
 
     // With `scope: namespace`, the chart's own Role grants what the RoleBinding would.
     let mut lacks_binding = false;
-    if !needs.pull_secrets.is_empty() && !operator.is_namespaced() {
-        let role = RoleBinding::for_operator(namespace, operator).role;
+    if !needs.pull_secrets.is_empty() && !operator.values.is_namespaced {
+        let role = RoleBinding::for_operator(namespace, &operator).role;
         lacks_binding = !cluster.has_binding(namespace, &role).await.ok()?;
     }
 
     let mut new_authority_secret = None;
     if let Some(file) = &needs.authority
-        && !trusts(cluster, operator, file).await?
+        && !trusts(cluster, &operator, file).await?
     {
-        new_authority_secret = Some(find_free_name(cluster, &deployment.namespace()?).await?);
+        new_authority_secret = Some(find_free_name(cluster, &operator.namespace).await?);
     }
 
-    let gone_namespaces = cluster.find_gone_namespaces(operator).await;
-    let deployment = Some(deployment);
+    let gone_namespaces = cluster.find_gone_namespaces(&operator).await;
+    let deployment = Some(operator);
     Some(OperatorAccess { deployment, lacks_binding, new_authority_secret, gone_namespaces })
 }
 
@@ -97,9 +96,11 @@ async fn read_before_installation(
 }
 
 /// Whether the operator has all certificates of this file, if that can be read.
-async fn trusts(cluster: &Cluster, operator: OperatorDeployment<'_>, file: &Path) -> Option<bool> {
-    let Some((name, key)) = operator.authority_secret() else { return Some(false) };
-    let secrets = cluster.namespaced::<Secret>(&operator.0.namespace()?);
+async fn trusts(cluster: &Cluster, operator: &OperatorDeployment, file: &Path) -> Option<bool> {
+    let Some(SecretKey { name, key }) = &operator.values.registry.ca_secret else {
+        return Some(false);
+    };
+    let secrets = cluster.namespaced::<Secret>(&operator.namespace);
     let secret = cluster.request("get the operator's authorities", secrets.get(name)).await.ok()?;
 
     let trusted: String =

@@ -83,6 +83,7 @@ const LAYERS: [(&str, &[&str]); 19] = [
             "belay-connect",
             "belay-ownership",
             "belay-engine",
+            "belay-registry",
             "belay-render-rules",
             "belay-plugin-core",
         ],

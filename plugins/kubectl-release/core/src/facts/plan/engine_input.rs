@@ -24,10 +24,13 @@ impl Members<'_> {
     /// and so are Rollbacks that cannot, because the operator checks every request again.
     pub(super) fn stored(self, member: &Snapshot) -> Result<StoredTarget, Unreadable> {
         let others = self.all.iter().filter(|other| other.name != member.name);
+        // The Lease is read only with the first member, which is the one that the user has named.
+        let operators = &self.all.first().unwrap_or(member).lease;
         Ok(StoredTarget {
             namespace: member.namespace.clone(),
             prefix: self.prefix.clone(),
             is_frozen: self.is_frozen,
+            published: operators.settings(member.status()).cloned(),
             own: stored_member(member, self.prefix)?,
             others: others.filter_map(|other| stored_member(other, self.prefix).ok()).collect(),
         })

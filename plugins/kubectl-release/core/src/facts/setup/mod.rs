@@ -29,8 +29,9 @@ use super::{helm::k3s, snapshot::Snapshot};
 pub const LACKS_WRITE_BINDING: &str = "lacks the RoleBinding with which the operator changes \
     workloads there, as after a namespace was deleted and created again";
 
-/// Returns the operator that follows a target, if the user may read its Deployment.
-pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment<'_>> {
+/// Returns the operator that follows a target, if the user may read its Deployment and that shows
+/// the chart's values.
+pub fn operator_of(snapshot: &Snapshot) -> Option<OperatorDeployment> {
     OperatorDeployment::find(snapshot.operator_deployments.items(), snapshot.status()?)
 }
 
@@ -40,6 +41,7 @@ pub fn find_problems(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Vec<Setu
         return Vec::new();
     };
     let operator = operator_of(snapshot);
+    let operator = operator.as_ref();
 
     let problems = [
         check_k3s(snapshot, prefix),
@@ -79,7 +81,7 @@ pub fn check_k3s(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Setup
     Some(SetupProblem::certain(k3s::DANGER.to_owned(), fixes))
 }
 
-fn check_permission(snapshot: &Snapshot, operator: OperatorDeployment<'_>) -> Option<SetupProblem> {
+fn check_permission(snapshot: &Snapshot, operator: &OperatorDeployment) -> Option<SetupProblem> {
     let message = if snapshot.lacks_write_binding {
         format!("its namespace {LACKS_WRITE_BINDING}")
     } else if snapshot.status().is_some_and(lacks_permission) {
@@ -92,12 +94,12 @@ fn check_permission(snapshot: &Snapshot, operator: OperatorDeployment<'_>) -> Op
 
 fn check_migrations_enabled(
     object: &DynamicObject,
-    operator: Option<OperatorDeployment<'_>>,
+    operator: Option<&OperatorDeployment>,
     prefix: &AnnotationPrefix,
 ) -> Option<SetupProblem> {
     let operator = operator?;
     let key = prefix.key(AnnotationKey::Before);
-    if !object.annotations().contains_key(&key) || operator.has_option("migrations") {
+    if !object.annotations().contains_key(&key) || operator.values.migrations {
         return None;
     }
 

@@ -1,7 +1,9 @@
-//! Reads the operator's settings from its Deployment, and builds the commands that change them.
+//! Reads the chart's values from the operator's Deployment, and builds the commands that change
+//! them.
 
 use belay_api::{
     AnnotationPrefix,
+    chart_values::{self, ChartValues},
     shell::{ClusterFlags, quote},
     target::TargetStatus,
 };
@@ -14,9 +16,6 @@ use crate::facts::snapshot::slim::Deployment;
 
 /// The namespace in which the manual installs Belay.
 pub const HOME: &str = "belay-system";
-
-/// The annotation in which the chart shows its value `registry.pullSecretNamespaces`.
-const PULL_SECRET_NAMESPACES: &str = "pull-secret-namespaces";
 
 /// Says how the manual installs Belay.
 pub fn how_to_install(flags: &ClusterFlags) -> String {
@@ -49,132 +48,97 @@ impl<'s> OperatorName<'s> {
     }
 }
 
-/// The operator's Deployment, whose arguments show the chart's values.
-#[derive(Clone, Copy)]
-pub struct OperatorDeployment<'d>(pub &'d Deployment);
+/// The operator's Deployment, with the values of the chart that has installed it.
+pub struct OperatorDeployment {
+    pub namespace: String,
+    pub name: String,
+    pub values: ChartValues,
+    pub(super) service_account: Option<String>,
+    helm_release: String,
+}
 
-impl<'d> OperatorDeployment<'d> {
+impl OperatorDeployment {
+    /// Returns `None` if the values are unknown, because the Deployment does not show them.
+    pub fn new(deployment: &Deployment) -> Option<Self> {
+        let helm_release = deployment.labels().get("app.kubernetes.io/instance");
+        Some(Self {
+            namespace: deployment.namespace().unwrap_or_default(),
+            name: deployment.name_any(),
+            values: ChartValues::parse(deployment.annotations().get(chart_values::ANNOTATION)?)?,
+            service_account: deployment.spec.template.spec.service_account_name.clone(),
+            helm_release: helm_release.map_or("belay", String::as_str).to_owned(),
+        })
+    }
+
     /// Finds the operator that has written a status.
-    pub fn find(deployments: &'d [Deployment], status: &TargetStatus) -> Option<Self> {
+    pub fn find(deployments: &[Deployment], status: &TargetStatus) -> Option<Self> {
         let OperatorName { namespace, name } = OperatorName::from_status(status)?;
         let deployment = deployments.iter().find(|deployment| {
             deployment.namespace().as_deref() == Some(namespace) && deployment.name_any() == name
         });
-        deployment.map(Self)
-    }
-
-    /// Returns the values of an option, such as `allow-host`, from the arguments and from the
-    /// environment. A flag without a value counts as `true`.
-    pub fn option_values(self, option: &str) -> Vec<&'d str> {
-        let containers = &self.0.spec.template.spec.containers;
-        let Some(container) = containers.first() else { return Vec::new() };
-        let flag = format!("--{option}");
-        let variable = format!("BELAY_{}", option.to_uppercase().replace('-', "_"));
-
-        let args = container.args.iter().flatten();
-        let args = args.map(|arg| arg.split_once('=').unwrap_or((arg, "true")));
-        let env = container.env.iter().flatten();
-        let env = env.filter_map(|entry| Some((entry.name.as_str(), entry.value.as_deref()?)));
-
-        let settings = args.chain(env).filter(|(name, _)| *name == flag || *name == variable);
-        settings.flat_map(|(_, value)| value.split(',')).collect()
-    }
-
-    /// Whether an option has any value other than `false`.
-    pub fn has_option(self, option: &str) -> bool {
-        self.option_values(option).iter().any(|value| *value != "false")
-    }
-
-    pub fn service_account(self) -> Option<&'d str> {
-        self.0.spec.template.spec.service_account_name.as_deref()
-    }
-
-    /// Whether it has credentials of its own for registries, or a cloud identity.
-    pub fn has_own_login(self) -> bool {
-        self.has_option("registry-credentials-file") || self.has_option("registry-identity")
-    }
-
-    /// Whether it watches only its own namespace.
-    pub fn is_namespaced(self) -> bool {
-        self.option_values("scope").contains(&"namespace")
+        Self::new(deployment?)
     }
 
     /// Whether it would follow a workload in this namespace that has annotations with this prefix.
-    pub fn follows(self, namespace: &str, prefix: &AnnotationPrefix) -> bool {
-        let default = AnnotationPrefix::default().to_string();
-        let own_prefix = self.option_values("annotation-prefix").first().copied();
-        own_prefix.unwrap_or(&default) == prefix.to_string()
-            && (!self.is_namespaced() || self.0.namespace().as_deref() == Some(namespace))
-    }
-
-    /// Returns the name and the key of the Secret that the chart's `registry.caSecret` names.
-    pub fn authority_secret(self) -> Option<(&'d str, &'d str)> {
-        let volumes = &self.0.spec.template.spec.volumes;
-        let secret = &volumes.iter().find(|volume| volume["name"] == "registry-ca")?["secret"];
-        secret["secretName"].as_str().zip(secret["items"][0]["key"].as_str())
+    pub fn follows(&self, namespace: &str, prefix: &AnnotationPrefix) -> bool {
+        self.values.annotation_prefix == *prefix
+            && (!self.values.is_namespaced || self.namespace == namespace)
     }
 
     /// Returns the command that upgrades the chart with the values that it has.
-    pub fn command_to_upgrade(self) -> Suggestion {
-        let namespace = self.0.namespace().unwrap_or_default();
-        Suggestion::Helm(upgrade_command(self.helm_release(), &namespace))
+    pub fn command_to_upgrade(&self) -> Suggestion {
+        Suggestion::Helm(upgrade_command(&self.helm_release, &self.namespace))
     }
 
     /// Returns the command that upgrades the chart with Belay's values file.
-    pub fn command_to_apply_file(self) -> String {
-        upgrade_command_with_file(self.helm_release(), &self.0.namespace().unwrap_or_default())
+    pub fn command_to_apply_file(&self) -> String {
+        upgrade_command_with_file(&self.helm_release, &self.namespace)
     }
 
     /// Returns the steps that change these values of the chart.
-    pub fn steps_to_set(self, values: &OwnValues) -> Vec<Suggestion> {
+    pub fn steps_to_set(&self, values: &OwnValues) -> Vec<Suggestion> {
         let upgrade = Suggestion::Helm(self.command_to_apply_file());
         vec![Suggestion::Warning(values.how_to_merge()), upgrade]
     }
 
-    fn helm_release(self) -> &'d str {
-        self.0.labels().get("app.kubernetes.io/instance").map_or("belay", String::as_str)
-    }
-
     /// Adds the values with which it may read the pull secrets of a namespace. Returns `false` if
-    /// they are unknown, because its chart is too old to show its list.
-    pub fn allow_pull_secrets(self, namespace: &str, values: &mut OwnValues) -> bool {
-        let listed = self.0.annotations().get(PULL_SECRET_NAMESPACES);
+    /// no value would help, because it reads pull secrets already and has no list of namespaces.
+    pub fn allow_pull_secrets(&self, namespace: &str, values: &mut OwnValues) -> bool {
+        let listed = &self.values.registry.pull_secret_namespaces;
         if listed.is_none() {
-            if self.has_option("read-pull-secrets") {
+            if self.values.registry.read_pull_secrets {
                 return false;
             }
             values.set("registry.readPullSecrets", true);
         }
 
         // With `scope: namespace`, the chart's own Role grants this.
-        if !self.is_namespaced() {
-            let mut names: Vec<_> = listed.iter().flat_map(|list| list.split(',')).collect();
-            names.retain(|name| !name.is_empty() && *name != namespace);
+        if !self.values.is_namespaced {
+            let mut names: Vec<_> = listed.iter().flatten().map(String::as_str).collect();
+            names.retain(|name| *name != namespace);
             names.push(namespace);
             values.set("registry.pullSecretNamespaces", names);
         }
         true
     }
 
-    /// Returns the chart's `writeNamespaces`, or `None` if it has no such list.
-    pub fn write_namespaces(self) -> Option<Vec<&'d str>> {
-        // An empty list has one empty value.
-        let mut listed = self.option_values("write-namespaces");
-        if listed.is_empty() {
-            return None;
-        }
-        listed.retain(|name| !name.is_empty());
-        Some(listed)
+    /// Returns the namespaces in `writeNamespaces`. There are none if it has no such list.
+    pub fn listed_namespaces(&self) -> &[String] {
+        self.values.write_namespaces.as_deref().unwrap_or_default()
     }
 
     /// Returns the ClusterRole that the chart binds in each of those namespaces.
-    pub fn write_role(self) -> String {
-        format!("{}:{}:write", self.0.namespace().unwrap_or_default(), self.0.name_any())
+    pub fn write_role(&self) -> String {
+        format!("{}:{}:write", self.namespace, self.name)
     }
 
     /// Returns `writeNamespaces` with this namespace added, if there is a list that lacks it.
-    pub fn write_namespaces_with(self, namespace: &str) -> Option<Vec<String>> {
-        let listed = self.write_namespaces().filter(|listed| !listed.contains(&namespace))?;
-        Some(listed.into_iter().chain([namespace]).map(str::to_owned).collect())
+    pub fn write_namespaces_with(&self, namespace: &str) -> Option<Vec<String>> {
+        let mut listed = self.values.write_namespaces.clone()?;
+        if listed.iter().any(|name| name == namespace) {
+            return None;
+        }
+        listed.push(namespace.to_owned());
+        Some(listed)
     }
 }

@@ -14,12 +14,11 @@ use super::{
 };
 use crate::facts::{live::parse_workload, obstacle::note_message};
 
-/// Finds what the operator lacks to log in. `operator` is `None` if the user may not read its
-/// Deployment.
+/// Finds what the operator lacks to log in. `operator` is `None` if its values are unknown.
 pub(super) fn find_problem(
     object: &DynamicObject,
     status: &TargetStatus,
-    operator: Option<OperatorDeployment<'_>>,
+    operator: Option<&OperatorDeployment>,
 ) -> Option<SetupProblem> {
     let lease = OperatorName::from_status(status)?;
     let namespace = object.namespace()?;
@@ -41,7 +40,7 @@ pub(super) fn find_problem(
     let is_denied = note_message(status, Note::PullSecretMissing).is_some();
     let secrets = pull_secret_names(object);
     if let Some(operator) = operator
-        && !operator.has_option("read-pull-secrets")
+        && !operator.values.registry.read_pull_secrets
     {
         let cause = if is_denied {
             "its registry is private"
@@ -81,21 +80,21 @@ pub struct RoleBinding {
 }
 
 impl RoleBinding {
-    pub fn for_operator(namespace: &str, operator: OperatorDeployment<'_>) -> Self {
-        let home = operator.0.namespace().unwrap_or_default();
-        let name = operator.0.name_any();
-        Self::new(namespace, OperatorName { namespace: &home, name: &name }, Some(operator))
+    pub fn for_operator(namespace: &str, operator: &OperatorDeployment) -> Self {
+        let lease = OperatorName { namespace: &operator.namespace, name: &operator.name };
+        Self::new(namespace, lease, Some(operator))
     }
 
     fn new(
         namespace: &str,
         lease: OperatorName<'_>,
-        operator: Option<OperatorDeployment<'_>>,
+        operator: Option<&OperatorDeployment>,
     ) -> Self {
         // The chart names its roles after the operator's Lease.
         let role = format!("{}:{}:pull-secrets", lease.namespace, lease.name);
 
-        let account = operator.and_then(OperatorDeployment::service_account).unwrap_or(lease.name);
+        let account = operator.and_then(|operator| operator.service_account.as_deref());
+        let account = account.unwrap_or(lease.name);
         let arguments = format!(
             "create rolebinding belay-pull-secrets -n {namespace} --clusterrole={role} \
              --serviceaccount={}:{account}",
@@ -112,11 +111,11 @@ fn pull_secret_names(object: &DynamicObject) -> Vec<String> {
 }
 
 /// Whether the operator has a login of its own, or does not check the workload's image.
-fn needs_no_pull_secret(object: &DynamicObject, operator: OperatorDeployment<'_>) -> bool {
+fn needs_no_pull_secret(object: &DynamicObject, operator: &OperatorDeployment) -> bool {
     // The annotation counts with any prefix.
     let skips_check = object
         .annotations()
         .iter()
         .any(|(key, value)| key.ends_with("/image-check") && value == "skip");
-    operator.has_own_login() || skips_check
+    operator.values.registry.has_own_login || skips_check
 }

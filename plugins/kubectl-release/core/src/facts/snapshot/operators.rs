@@ -1,4 +1,4 @@
-//! Whether the operators run, as their Leases show it.
+//! Whether the operators run, and with which settings, as their Leases show it.
 //!
 //! When an operator stops, its targets keep their last status, which may well be Ready. The plugin
 //! must not report such a status as if it were current.
@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use belay_api::{
     NamedValue as _,
     annotations::AnnotationKey,
+    settings::PublishedSettings,
     shell::{ClusterFlags, quote},
     target::TargetStatus,
 };
@@ -17,6 +18,9 @@ use kube::ResourceExt as _;
 
 use super::{Fact, UnknownReason};
 use crate::error::Error;
+
+/// What helps a user who may not read the Lease.
+const LEASE_READERS: &str = "Belay's value rbac.leaseReaders grants that";
 
 /// The operators of some targets, by their Leases as `NAMESPACE/NAME`.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +32,8 @@ pub struct Operator {
     pub outage: Option<Outage>,
     /// How often it polls, or `None` if it is too old to write that to the Lease.
     pub poll_interval: Option<Duration>,
+    /// The settings of the Lease's holder, if it has published them.
+    settings: Option<PublishedSettings>,
 }
 
 /// An operator that does not run.
@@ -52,6 +58,27 @@ impl Operators {
         self.for_status(status)?.value()?.outage.as_ref()
     }
 
+    /// Returns the settings of the operator that writes this status, or why they are unknown. Those
+    /// of an operator that has stopped do not count, because the next one may have others.
+    pub fn settings(&self, status: Option<&TargetStatus>) -> Result<&PublishedSettings, String> {
+        match self.for_status(status) {
+            None => Err("no operator has reported on this target".to_owned()),
+            Some(Fact::Unknown(UnknownReason::Forbidden(_))) => {
+                Err(format!("you may not read its Lease; {LEASE_READERS}"))
+            }
+            Some(Fact::Unknown(why)) => {
+                Err(format!("its Lease could not be read: {}", why.describe()))
+            }
+            Some(Fact::Known(Operator { outage: Some(_), .. })) => {
+                Err("no operator runs".to_owned())
+            }
+            Some(Fact::Known(Operator { settings: None, .. })) => {
+                Err("its Lease does not show them; upgrade the operator".to_owned())
+            }
+            Some(Fact::Known(Operator { settings: Some(settings), .. })) => Ok(settings),
+        }
+    }
+
     pub fn outages(&self) -> impl Iterator<Item = &Outage> {
         self.0.values().filter_map(|operator| operator.value()?.outage.as_ref())
     }
@@ -70,8 +97,8 @@ impl Operators {
     pub fn notes_on_failed_reads(&self) -> impl Iterator<Item = String> {
         self.0.values().filter_map(Fact::unknown_reason).map(|why| {
             let remedy = match why {
-                UnknownReason::Forbidden(_) => "; Belay's value rbac.leaseReaders grants that",
-                _ => "",
+                UnknownReason::Forbidden(_) => format!("; {LEASE_READERS}"),
+                _ => String::new(),
             };
             format!("note: could not check whether the operator runs: {}{remedy}", why.describe())
         })
@@ -134,6 +161,7 @@ impl Operator {
         Self {
             outage: outage.map(|description| Outage::new(namespace, description, flags)),
             poll_interval: lease.and_then(poll_interval),
+            settings: lease.and_then(settings_of_holder),
         }
     }
 }
@@ -167,24 +195,43 @@ fn poll_interval(lease: &Lease) -> Option<Duration> {
     Some(Duration::from_secs(interval.as_secs()))
 }
 
+/// Earlier holders may have left their settings, also under another prefix.
+fn settings_of_holder(lease: &Lease) -> Option<PublishedSettings> {
+    let holder = lease.spec.as_ref()?.holder_identity.as_ref()?;
+    let texts = with_any_prefix(lease, AnnotationKey::Settings);
+    texts.filter_map(PublishedSettings::parse).find(|settings| settings.holder == *holder)
+}
+
 /// Returns an annotation of an operator's Lease, whichever prefix that operator uses.
 pub fn lease_annotation(lease: &Lease, key: AnnotationKey) -> Option<&str> {
+    with_any_prefix(lease, key).next()
+}
+
+fn with_any_prefix(lease: &Lease, key: AnnotationKey) -> impl Iterator<Item = &str> {
     let suffix = format!("/{}", key.as_str());
-    let (_, value) = lease.annotations().iter().find(|(name, _)| name.ends_with(&suffix))?;
-    Some(value)
+    let matching = lease.annotations().iter().filter(move |(name, _)| name.ends_with(&suffix));
+    matching.map(|(_, value)| value.as_str())
 }
 
 #[cfg(test)]
 mod tests {
+    use belay_engine::settings::Settings;
     use rstest::rstest;
     use serde_json::{Value, json};
 
     use super::*;
 
     fn operator(spec: &Value) -> Operator {
+        let settings = |holder, migrations| {
+            Settings { migrations, ..Settings::default() }.to_published(holder).to_annotation()
+        };
         let lease = json!({
             "metadata": {
-                "annotations": { "other.example/poll-interval": "2m" },
+                "annotations": {
+                    "earlier.example/settings": settings("earlier-pod", false),
+                    "other.example/poll-interval": "2m",
+                    "other.example/settings": settings("pod", true),
+                },
                 "managedFields": [{ "time": "2026-03-01T11:59:58Z" }],
             },
             "spec": spec,
@@ -217,6 +264,37 @@ mod tests {
         let operator = operator(&spec);
         assert_eq!(operator.outage.map(|outage| outage.description).as_deref(), fact);
         assert_eq!(operator.poll_interval, Some(Duration::from_mins(2)));
+    }
+
+    fn held_by(holder: &str) -> Fact<Operator> {
+        let mut spec = renewed("11:59:59");
+        spec["holderIdentity"] = json!(holder);
+        Fact::Known(operator(&spec))
+    }
+
+    #[rstest]
+    #[case::running(held_by("pod"), Ok(true))]
+    #[case::with_the_earlier_prefix(held_by("earlier-pod"), Ok(false))]
+    #[case::too_old_to_publish(held_by("pod-of-0.10.0"), Err("upgrade the operator"))]
+    #[case::killed(Fact::Known(operator(&renewed("11:00:00"))), Err("no operator runs"))]
+    #[case::forbidden(
+        Fact::Unknown(UnknownReason::Forbidden(String::new())),
+        Err("rbac.leaseReaders")
+    )]
+    #[case::unread(Fact::Unknown(UnknownReason::Failed("no answer".to_owned())), Err("no answer"))]
+    fn only_the_settings_of_a_running_holder_are_known(
+        #[case] read: Fact<Operator>,
+        #[case] migrations: Result<bool, &str>,
+    ) {
+        let operators = Operators([("ops/belay".to_owned(), read)].into());
+        let instance = Some("ops/belay".to_owned());
+        let status = TargetStatus { instance, ..TargetStatus::default() };
+
+        match (operators.settings(Some(&status)), migrations) {
+            (Ok(settings), Ok(expected)) => assert_eq!(settings.migrations, expected),
+            (Err(why), Err(part)) => assert!(why.contains(part), "{why}"),
+            other => panic!("{other:?}"),
+        }
     }
 
     #[test]

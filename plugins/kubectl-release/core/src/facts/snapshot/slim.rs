@@ -72,7 +72,6 @@ pub struct PodTemplate {
 pub struct PodSpec {
     pub containers: Vec<Container>,
     pub service_account_name: Option<String>,
-    pub volumes: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -80,13 +79,4 @@ pub struct PodSpec {
 pub struct Container {
     pub name: String,
     pub image: Option<String>,
-    pub args: Option<Vec<String>>,
-    pub env: Option<Vec<EnvVar>>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct EnvVar {
-    pub name: String,
-    pub value: Option<String>,
 }

@@ -77,7 +77,7 @@ impl<'a> Targets<'a> {
         now: Timestamp,
     ) -> Option<String> {
         let target = NamespacedName::from_object(&listed.target.value);
-        let parts = SnapshotParts { lease: false, ..SnapshotParts::for_plan() };
+        let parts = SnapshotParts::for_plan();
         let mut snapshot =
             self.cluster.read_snapshot_among(&target.namespace, &target.name, parts, fleet).await;
         // A dry run has not frozen the namespace.

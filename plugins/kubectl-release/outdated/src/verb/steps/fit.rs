@@ -64,7 +64,7 @@ impl Steps<'_> {
         remarks.extend(self.pauses.remark.clone());
 
         let operator = access.as_ref().and_then(OperatorAccess::operator);
-        if has_proxy && !operator.is_some_and(|operator| operator.has_option("proxy")) {
+        if has_proxy && !operator.is_some_and(|operator| operator.values.has_proxy) {
             remarks.push(PROXY_REMARK.to_owned());
         }
 

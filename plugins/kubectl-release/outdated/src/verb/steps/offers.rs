@@ -17,7 +17,7 @@ use crate::{
 pub(super) fn list(
     members: &[&ImageUse],
     advice: &Advice,
-    operator: Option<OperatorDeployment<'_>>,
+    operator: Option<&OperatorDeployment>,
     namespaces: &[String],
     prefix: &AnnotationPrefix,
 ) -> Vec<String> {
@@ -34,7 +34,7 @@ pub(super) fn list(
             prefix.key(AnnotationKey::FailFast)
         ));
     }
-    if has_pods && !operator.is_some_and(|operator| operator.has_option("failure-logs")) {
+    if has_pods && !operator.is_some_and(|operator| operator.values.failure_logs) {
         offers.push(format!(
             "To keep the last lines of a failed version's log, which may have secrets, add \
              `failureLogs: {{enabled: true}}` to {VALUES_FILE}."

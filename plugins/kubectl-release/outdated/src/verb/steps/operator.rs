@@ -7,6 +7,7 @@ use std::path::Path;
 
 use belay_api::{
     AnnotationPrefix,
+    chart_values::{CredentialsFor, SecretKey},
     shell::{ClusterFlags, quote},
 };
 use belay_engine::{
@@ -18,7 +19,6 @@ use belay_plugin_core::facts::setup::{
     operator::{HOME, install_arguments},
 };
 use belay_registry::AllowedHost;
-use kube::ResourceExt as _;
 
 use super::step::{Step, name_all};
 use crate::{
@@ -65,7 +65,7 @@ impl OperatorSteps<'_> {
     }
 
     /// The step for a registry that has its name only on the nodes and on this machine, as in kind.
-    fn mirror(&self, operator: Option<OperatorDeployment<'_>>) -> Option<Step> {
+    fn mirror(&self, operator: Option<&OperatorDeployment>) -> Option<Step> {
         let registry = self.registry();
         let is_local = registry.split(':').next() == Some("localhost");
         if !is_local || operator.is_some_and(|operator| self.is_mirrored(operator)) {
@@ -99,8 +99,7 @@ impl OperatorSteps<'_> {
             let effect = format!("writeNamespaces lets it change the workloads of {namespace}.");
             changes.effects.push(effect);
         }
-        if self.has_migration && !operator.is_some_and(|operator| operator.has_option("migrations"))
-        {
+        if self.has_migration && !operator.is_some_and(|operator| operator.values.migrations) {
             changes.values.set("migrations.enabled", true);
             let effect = "migrations lets it create Jobs wherever it may change workloads.";
             changes.effects.push(effect.to_owned());
@@ -151,12 +150,11 @@ impl OperatorSteps<'_> {
         Some(step.then(format!("Then {verb} Belay, {WITH_CHART}:"), commands))
     }
 
-    fn add_kinds(&self, operator: Option<OperatorDeployment<'_>>, changes: &mut Changes) {
-        let mut kinds =
-            operator.map(|operator| operator.option_values("kinds")).unwrap_or_default();
-        if kinds.is_empty() {
-            kinds.push(WorkloadKind::Deployment.as_str());
-        }
+    fn add_kinds(&self, operator: Option<&OperatorDeployment>, changes: &mut Changes) {
+        let mut kinds = match operator {
+            Some(operator) => operator.values.kinds.iter().map(String::as_str).collect(),
+            None => vec![WorkloadKind::Deployment.as_str()],
+        };
 
         let mut added = Vec::new();
         for kind in self.members.iter().map(|member| member.kind.as_str()) {
@@ -176,9 +174,9 @@ impl OperatorSteps<'_> {
         ));
     }
 
-    fn add_hosts(&self, operator: Option<OperatorDeployment<'_>>, changes: &mut Changes) {
+    fn add_hosts(&self, operator: Option<&OperatorDeployment>, changes: &mut Changes) {
         let present =
-            operator.map(|operator| operator.option_values("allow-host")).unwrap_or_default();
+            operator.map(|operator| operator.values.allow_hosts.as_slice()).unwrap_or_default();
         let allowed: Vec<AllowedHost> =
             present.iter().filter_map(|host| host.parse().ok()).collect();
         let missing = self.needs.hosts.iter().filter(|host| !allowed.contains(host));
@@ -187,7 +185,7 @@ impl OperatorSteps<'_> {
             return;
         }
 
-        let all: Vec<_> = present.into_iter().chain(missing.iter().map(String::as_str)).collect();
+        let all: Vec<_> = present.iter().chain(&missing).map(String::as_str).collect();
         changes.values.set("allowHosts", all);
         changes.effects.push(format!(
             "allowHosts lets it send requests and logins to {}, for the workloads of any namespace \
@@ -215,11 +213,11 @@ impl OperatorSteps<'_> {
         changes.effects.push(effect);
 
         let operator = access.operator();
-        let home = operator.and_then(|operator| operator.0.namespace());
-        let home = home.as_deref().unwrap_or(HOME);
-        let content = match operator.and_then(OperatorDeployment::authority_secret) {
+        let home = operator.map_or(HOME, |operator| &operator.namespace);
+        let trusted = operator.and_then(|operator| operator.values.registry.ca_secret.as_ref());
+        let content = match trusted {
             None => quote(&format!("--from-file=ca.crt={file}")).into_owned(),
-            Some((present, key)) => {
+            Some(SecretKey { name: present, key }) => {
                 changes.values.set("registry.caSecret.key", "ca.crt");
                 let template = format!(r#"{{{{index .data "{key}" | base64decode}}}}"#);
                 let get = format!("get secret {present} -n {home} --template={}", quote(&template));
@@ -233,7 +231,8 @@ impl OperatorSteps<'_> {
 
     fn add_pull_secrets(&self, access: Option<&OperatorAccess>, changes: &mut Changes) {
         let operator = access.and_then(OperatorAccess::operator);
-        let is_reading = operator.is_some_and(|operator| operator.has_option("read-pull-secrets"));
+        let is_reading =
+            operator.is_some_and(|operator| operator.values.registry.read_pull_secrets);
         let has_binding = access.is_some_and(|access| !access.lacks_binding);
         let has_login = operator.is_some_and(|operator| self.has_login(operator));
         if self.needs.pull_secrets.is_empty() || (is_reading && has_binding) || has_login {
@@ -249,7 +248,7 @@ impl OperatorSteps<'_> {
                     let binding = RoleBinding::for_operator(namespace, operator);
                     changes.commands.push(self.flags.kubectl(binding.arguments));
                     cause = "The RoleBinding";
-                } else if operator.is_namespaced() {
+                } else if operator.values.is_namespaced {
                     cause = "readPullSecrets";
                 }
             }
@@ -258,14 +257,14 @@ impl OperatorSteps<'_> {
         let mut effect = format!(
             "{cause} lets it read every Secret in the namespace {namespace} whose name it knows."
         );
-        if !is_reading && !operator.is_some_and(OperatorDeployment::is_namespaced) {
+        if !is_reading && !operator.is_some_and(|operator| operator.values.is_namespaced) {
             effect = format!("{effect} {OTHER_NAMESPACES}");
         }
         changes.effects.push(effect);
     }
 
     /// The step for pods that pull with their node's credentials. No command can know those.
-    fn own_login(&self, operator: Option<OperatorDeployment<'_>>) -> Option<Step> {
+    fn own_login(&self, operator: Option<&OperatorDeployment>) -> Option<Step> {
         let is_settled =
             operator.is_some_and(|operator| self.has_login(operator) || self.is_mirrored(operator));
         if !self.needs.needs_login || !self.needs.pull_secrets.is_empty() || is_settled {
@@ -287,20 +286,19 @@ impl OperatorSteps<'_> {
     }
 
     /// Whether the operator asks a mirror in place of the registry, and so needs nothing for that.
-    fn is_mirrored(&self, operator: OperatorDeployment<'_>) -> bool {
-        let mirrors = operator.option_values("registry-mirror");
-        mirrors.iter().any(|mirror| mirror.split('=').next() == Some(self.registry()))
+    fn is_mirrored(&self, operator: &OperatorDeployment) -> bool {
+        operator.values.registry.mirrored.iter().any(|registry| registry == self.registry())
     }
 
     /// Whether the operator has a login of its own that it may use here.
-    fn has_login(&self, operator: OperatorDeployment<'_>) -> bool {
-        let rules = operator.option_values("registry-credentials-for");
-        let is_shared =
-            rules.iter().filter_map(|rule| rule.split_once('=')).any(|(names, images)| {
-                let may_be_here = names == self.used.namespace || names.contains(['*', '?']);
-                may_be_here && images.split('/').next() == Some(self.registry())
-            });
-        operator.has_own_login() && (is_shared || (rules.is_empty() && operator.is_namespaced()))
+    fn has_login(&self, operator: &OperatorDeployment) -> bool {
+        let values = &operator.values;
+        let rules = &values.registry.credentials_for;
+        let is_shared = rules.iter().any(|CredentialsFor { namespace, registry }| {
+            let may_be_here = *namespace == self.used.namespace || namespace.contains(['*', '?']);
+            may_be_here && registry == self.registry()
+        });
+        values.registry.has_own_login && (is_shared || (rules.is_empty() && values.is_namespaced))
     }
 }
 
