@@ -90,6 +90,11 @@ impl ContainerFacts {
         self.has_stopped_before() && !self.ready && !self.has_recovered && !self.has_completed()
     }
 
+    /// The kubelet's error, if the container lacks a Secret or ConfigMap.
+    pub(crate) fn config_error(&self) -> Option<&str> {
+        if self.problem() == Some(Problem::Config) { self.message.as_deref() } else { None }
+    }
+
     fn message_mentions(&self, phrases: &[&str]) -> bool {
         let message = self.message.as_deref().unwrap_or_default();
         phrases.iter().any(|phrase| message.contains(phrase))

@@ -41,6 +41,10 @@ pub struct Comparison {
     /// Whether the release's containers had run and failed in an earlier try too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_before: bool,
+    /// The kubelet's errors about Secrets and ConfigMaps that the release's pods lacked. Versions
+    /// up to 0.10.0 stored those only in the failure's message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub config_errors: Option<BTreeSet<String>>,
 }
 
 /// How the pods of one version did at one moment.
@@ -102,7 +106,40 @@ impl Comparison {
         serde_json::to_string(self).unwrap_or_default()
     }
 
+    /// Whether the release's pods had this error about a Secret or ConfigMap. `failure` is the
+    /// Release's stored message, which only an older comparison needs.
+    pub(crate) fn had_config_error(&self, error: &str, failure: Option<&str>) -> bool {
+        match &self.config_errors {
+            Some(errors) => errors.contains(error),
+            None => failure.is_some_and(|failure| failure.contains(error)),
+        }
+    }
+
     pub(crate) fn did_worse(&self) -> bool {
         self.finding == Some(AtFaultReason::DidWorse)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    const FAILURE: &str = "pod web-1 app CreateContainerConfigError: secret db not found";
+
+    #[rstest]
+    #[case::stored(r#"{"configErrors":["secret db not found"]}"#, "crashed", true)]
+    #[case::another(r#"{"configErrors":["secret mail not found"]}"#, FAILURE, false)]
+    #[case::none(r#"{"configErrors":[]}"#, FAILURE, false)]
+    #[case::older("{}", FAILURE, true)]
+    #[case::older_with_another_failure("{}", "crashed", false)]
+    fn only_an_older_comparison_takes_its_errors_from_the_message(
+        #[case] stored: &str,
+        #[case] failure: &str,
+        #[case] expected: bool,
+    ) {
+        let comparison: Comparison = serde_json::from_str(stored).unwrap();
+        assert_eq!(comparison.had_config_error("secret db not found", Some(failure)), expected);
     }
 }

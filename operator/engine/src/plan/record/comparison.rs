@@ -19,7 +19,10 @@ use jiff::Timestamp;
 
 use crate::{
     history::{activations, verdict},
-    judge::{PodFacts, RolloutFailure, RolloutLimits, RolloutState, is_environmental, pods},
+    judge::{
+        ContainerFacts, PodFacts, RolloutFailure, RolloutLimits, RolloutState, is_environmental,
+        pods,
+    },
     plan::{
         Step,
         common::objects::{annotate_release, put_condition},
@@ -29,6 +32,10 @@ use crate::{
     stored::comparison::{Comparison, PodSample},
     support::time,
 };
+
+/// How many errors about Secrets and ConfigMaps a comparison stores. An error may name its pod, so
+/// a large workload would otherwise fill the annotation.
+const MAX_CONFIG_ERRORS: usize = 8;
 
 /// The run that is being judged.
 pub(super) struct JudgedRun<'r> {
@@ -179,8 +186,13 @@ fn compare_pods(
         // The old pods are gone, fail too or may have other settings, so `second_look` decides.
         None
     };
+
+    let containers = pods::new_pods(all_pods).flat_map(|pod| &pod.containers);
+    let errors = containers.filter_map(ContainerFacts::config_error).take(MAX_CONFIG_ERRORS);
+    let config_errors = Some(errors.map(str::to_owned).collect());
+
     let empty = Comparison::for_run(run.release, run.activation.ordinal, &target.operator.prefix);
-    Comparison { release, previous, finding, ..empty }
+    Comparison { release, previous, finding, config_errors, ..empty }
 }
 
 /// Copies the finding into the condition `AtFault`, where `Evidence` and users read it. Without a

@@ -33,7 +33,7 @@ use crate::{
         Evidence, end_time, excuse, from_release_name, has_failed, healthy_since, is_healthy,
         is_system, last_activation, reason, succeeded_time, tag, was_kept_from_starting,
     },
-    judge::{ContainerFacts, PodFacts, Problem, REPEATED_RESTARTS, health, pods},
+    judge::{ContainerFacts, PodFacts, REPEATED_RESTARTS, health, pods},
     plan::{
         Step,
         common::objects::{update_release, write_block},
@@ -164,8 +164,9 @@ impl SecondLook<'_> {
         // This also overturns a finding from old pods, which did not have to start.
         let is_blamed = state == State::Undecided || stored.did_worse();
         if is_blamed && !stored.release.crashed {
-            let lacking =
-                PodSample::from_pods(pods::new_pods(all_pods), |pod| self.lacks_the_same(pod));
+            let lacking = PodSample::from_pods(pods::new_pods(all_pods), |pod| {
+                self.lacks_the_same(stored, pod)
+            });
             if lacking.failed > 0 {
                 return Some(conclude(stored, AtFaultReason::PreviousFailedToo, lacking));
             }
@@ -237,13 +238,10 @@ impl SecondLook<'_> {
         Some(end.max(time::after_signed(interrupted, wait)))
     }
 
-    /// Whether a pod lacks the Secret or ConfigMap that the release's failure names.
-    fn lacks_the_same(&self, pod: &PodFacts) -> bool {
-        let Some(failure) = failure(self.release) else { return false };
-        pod.containers.iter().any(|container| {
-            container.problem() == Some(Problem::Config)
-                && container.message.as_ref().is_some_and(|message| failure.contains(message))
-        })
+    /// Whether a pod lacks the Secret or ConfigMap that the release's pods lacked.
+    fn lacks_the_same(&self, stored: &Comparison, pod: &PodFacts) -> bool {
+        let mut errors = pod.containers.iter().filter_map(ContainerFacts::config_error);
+        errors.any(|error| stored.had_config_error(error, failure(self.release)))
     }
 
     /// What the pods show before the previous version has served for a bake's time.
