@@ -12,7 +12,6 @@ use belay_workload::{
 use serde_json::Value;
 
 use super::{FetchError, FieldDecision, FieldVerdict};
-pub use crate::object::pod::{Image, images};
 use crate::{
     helm::{
         chart_value::ChartValue,
@@ -24,6 +23,7 @@ use crate::{
         ObjectName,
         job::is_named_after,
         kind_and_name,
+        pod::{Image, images},
         versions::{compare, is_higher, parse_image, without_needless_digest},
     },
     problem::{Difference, FieldHarm, short_version_of},

@@ -24,6 +24,7 @@ use belay_render_rules::{
     hooks, is_secret, jobs,
     message::{Prose, Wording},
     owners::{KeepField, is_controller},
+    pod,
     replicas::{self, AutoscalerSearch},
     review::Topic,
 };
@@ -398,7 +399,7 @@ impl<'a> Upgrade<'a> {
         let hooks = self.record.hooks_with_chart_image.iter();
         let hooks = hooks.flat_map(|hook| chart::readable_objects(hook));
         for hook in hooks.filter(|hook| !runs_only_at_install(hook)) {
-            let mut images = jobs::images(&hook).into_iter().map(|container| container.image);
+            let mut images = pod::images(&hook).into_iter().map(|container| container.image);
             let skewed = images.find(|image| {
                 jobs::is_skewed(image, rendered.as_deref(), &container.image)
                     && chart::is_from_chart(self.record, image)

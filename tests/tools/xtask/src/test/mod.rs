@@ -98,7 +98,9 @@ pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
     // A filter or a tier leaves tests out, so its run says nothing about a group.
     let runs_whole_groups = filter.is_none() && selection.tier.is_none();
     let record = if runs_whole_groups { open_record(cargo) } else { None };
-    if let Some(record) = record.as_ref().filter(|_| selection.all) {
+    if selection.all
+        && let Some(record) = &record
+    {
         let passed = record.passed()?;
         report::progress(&passed, &record.file());
         groups.retain(|group| !passed.contains_key(group));
@@ -182,7 +184,9 @@ fn run_groups(
 
     let mut finished = finished.into_inner().map_err(|_| anyhow!("the test runner panicked"))?;
     repeat_failures(cargo, &binaries, &mut finished, &logs)?;
-    if let Some(record) = record.filter(|_| !flaky::are_too_many(&finished)) {
+    if let Some(record) = record
+        && !flaky::are_too_many(&finished)
+    {
         for repeated in finished.iter().filter(|job| !job.flaky.is_empty()) {
             let of_group: Vec<_> =
                 finished.iter().filter(|job| job.group == repeated.group).collect();

@@ -59,7 +59,8 @@ pub(super) fn summary(jobs: &[Finished]) {
     }
 }
 
-/// Which groups have passed on the present files, in this run or an earlier one, and which have not.
+/// Which groups have passed on the present files, in this run or an earlier one, and which are
+/// missing.
 pub(super) fn progress(passed: &BTreeMap<Group, Duration>, record: &Path) {
     if !passed.is_empty() {
         let groups =
