@@ -31,8 +31,7 @@ pub enum Shell {
     /// Fish
     Fish,
     /// PowerShell
-    #[value(name = "powershell")]
-    PowerShell,
+    Powershell,
 }
 
 /// Arguments of the hidden verb `__complete`, which the completion shim calls.

@@ -54,7 +54,7 @@ pub(crate) fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Ex
         Shell::Bash => clap_complete::Shell::Bash,
         Shell::Zsh => clap_complete::Shell::Zsh,
         Shell::Fish => clap_complete::Shell::Fish,
-        Shell::PowerShell => clap_complete::Shell::PowerShell,
+        Shell::Powershell => clap_complete::Shell::PowerShell,
     };
 
     let mut script = Vec::new();

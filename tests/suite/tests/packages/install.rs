@@ -98,7 +98,7 @@ async fn the_packer_installs_both_programs(
         ok(packer.env("HELM_PLUGINS", home.path().join(".local/share/helm/plugins"))).await?;
 
     ensure!(!said.contains("operator"), "{said}");
-    ensure!(said.contains(&format!("belay-{}.tgz", belay_dist::VERSION)), "{said}");
+    ensure!(said.contains(&format!("belay-{VERSION}.tgz")), "{said}");
     ensure!(!home.path().join(".local/bin/belay-operator").exists());
     home.both_programs_work().await
 }

@@ -74,6 +74,20 @@ async fn a_status_ends_by_where_the_target_stands(
     Ok(())
 }
 
+#[tokio::test]
+async fn a_status_fails_during_an_outage_although_the_target_only_progresses() -> Result<()> {
+    let scene = Scene::new("outage").await?;
+    let conditions = [
+        condition("Ready", "Unknown", "Progressing", "because", 60)?,
+        condition("Progressing", "True", "Rolling", "", 60)?,
+        condition("Outage", "True", "Outage", "too few pods are available", 60)?,
+    ];
+    scene.target("web", json!({ "conditions": conditions })).await?;
+
+    assert_eq!(scene.shell()?.run("status web").await?.exit, Exit::Bad);
+    Ok(())
+}
+
 #[rstest]
 #[case::ready("Ready", "", Exit::Done)]
 #[case::held("Held", "--until held", Exit::Done)]
