@@ -17,7 +17,10 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::bed::{self, parse};
+use crate::{
+    bed::{self, parse},
+    deny::deployment,
+};
 
 /// In place of a mode: `deny`, on a cluster that has mutating policies.
 pub(crate) const DENY_AND_MUTATE: &str = "deny, with mutating policies";
@@ -282,6 +285,37 @@ async fn only_a_manifests_change_of_an_image_that_belay_keeps_is_refused() -> Re
         let found = (!done.status.success(), done.stderr.contains(MESSAGE));
         assert_eq!(found, (is_refused, is_refused), "{annotations} {words}: {}", done.stderr);
     }
+    Ok(())
+}
+
+/// Terraform's provider for Kubernetes names no field manager, so the API server takes one from the
+/// user agent.
+#[rstest]
+#[case::terraform("HashiCorp/1.0 Terraform/1.11.5", true)]
+#[case::another_client("curl/8.5.0", false)]
+#[tokio::test]
+async fn a_write_without_a_field_manager_is_refused_only_from_terraform(
+    #[case] agent: &str,
+    #[case] is_refused: bool,
+) -> Result<()> {
+    let bed = guarded("deny").await?;
+    let annotations = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r" });
+    let mut web = deployment("web", "web:2", &annotations);
+    web["spec"]["replicas"] = 0.into();
+    let params = kube::api::PostParams::default();
+    bed.deployments().create(&params, &serde_json::from_value(web)?).await?;
+
+    let image = "/spec/template/spec/containers/0/image";
+    let patch = json!([{ "op": "replace", "path": image, "value": "web:1" }]);
+    let path = format!("/apis/apps/v1/namespaces/{}/deployments/web", bed.namespace);
+    let request = http::Request::patch(path)
+        .header("user-agent", agent)
+        .header("content-type", "application/json-patch+json")
+        .body(patch.to_string().into_bytes())?;
+    let refusal = bed.client.request_text(request).await.err().map(|error| error.to_string());
+
+    assert_eq!(refusal.is_some(), is_refused, "{refusal:?}");
+    ensure!(refusal.as_ref().is_none_or(|text| text.contains("`ignore_changes`")), "{refusal:?}");
     Ok(())
 }
 

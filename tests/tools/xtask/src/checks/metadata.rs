@@ -84,7 +84,8 @@ pub(super) mod fixture {
                     "build" => Some(Kind::Build),
                     _ => None,
                 },
-                path: used.starts_with("belay").then(|| PathBuf::from("/somewhere")),
+                path: (used.starts_with("belay") || *used == "kubectl-release")
+                    .then(|| PathBuf::from("/somewhere")),
             })
             .collect();
         Package {
