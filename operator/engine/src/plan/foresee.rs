@@ -12,10 +12,7 @@ use super::{
     target_view::{NoTarget, Target},
     unchecked,
 };
-use crate::{
-    annotations::ParsedAnnotations, history::name, observed::Observed, settings::Settings,
-    stored::deploy::Refusal,
-};
+use crate::{history::name, observed::Observed, settings::Settings, stored::deploy::Refusal};
 
 /// Where a Rollback would go now. The operator decides again when the Rollback starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,7 +118,8 @@ pub enum HelmForecast {
     Unjudged(String),
 }
 
-/// Checks the tag `typed` before Helm deploys it.
+/// Checks the tag `typed` before Helm deploys it. Like the operator, it goes by the last valid
+/// settings while the present ones are invalid.
 pub fn foresee_helm_deploy(
     observed: &Observed,
     settings: &Settings,
@@ -132,10 +130,6 @@ pub fn foresee_helm_deploy(
         Ok(target) => target,
         Err(why) => return HelmForecast::Unjudged(why.to_string()),
     };
-    // The last valid settings keep the safety net up, but the upgrade may be what corrects them.
-    if let invalid @ ParsedAnnotations::Problems(_) = target.workload.parse_annotations(settings) {
-        return HelmForecast::Unjudged(invalid.to_string());
-    }
     if target.settings.mode == Mode::Observe {
         let why = target.why_read_only().unwrap_or_else(|| "its mode is `observe`".to_owned());
         return HelmForecast::Unjudged(why);

@@ -110,6 +110,23 @@ fn a_failed_commit_is_blocked_until_a_person_allows_it(
     assert_eq!(shop.forecast(failing), HelmForecast::Clear);
 }
 
+#[rstest]
+#[case::mistyped("bake", "soon")]
+#[case::not_permitted("image-check", "skip")]
+fn a_commit_is_checked_by_the_last_valid_settings(#[case] key: &str, #[case] value: &str) {
+    let commits @ [_, running, failing, next, _] = COMMITS[0];
+    let mut shop = shop_with(commits, false);
+    shop.fail_and_undo(running, failing);
+    assert_eq!(shop.outcome(), running);
+
+    shop.members[0].settings.image_check_skip = false;
+    shop.annotate(key, Some(value));
+    shop.work(60).unwrap();
+
+    assert_eq!(shop.forecast(failing), HelmForecast::Blocked(vec!["web".to_owned()]));
+    assert_eq!(shop.forecast(next), HelmForecast::Clear);
+}
+
 #[test]
 fn a_rollback_passes_over_a_commit_that_helm_has_undone() {
     let commits @ [_, running, undone, next, _] = COMMITS[1];
