@@ -117,7 +117,8 @@ fn annotate<'a>(
     Ok(Some(apply_and_verify(run.manifest, &edits, ADVICE)?.bytes.into_owned()))
 }
 
-/// A pipe may have only some of an application's files, and must not take the others' settings away.
+/// A pipe may have only some of an application's files, and must not take the others' settings
+/// away.
 fn live_copies(workload: &Workload<'_>) -> Annotations {
     let keys = copied_keys().chain([AnnotationKey::CopiedFrom]);
     let missing = keys.filter(|key| !workload.scanned.annotations.contains_key(key.as_str()));

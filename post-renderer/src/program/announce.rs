@@ -13,6 +13,7 @@ use belay_api::annotations::AnnotationKey;
 use belay_render_rules::{
     FetchError,
     announcement::{Announcement, MAX_WAIT, armed_for},
+    chart::ChartWorkload,
 };
 use jiff::Timestamp;
 use serde_json::Value;
@@ -53,7 +54,7 @@ pub(super) fn announce(
     context: &Context,
     Connection { cluster, runtime }: &Connection,
     observed: &Observed,
-    migrations: &BTreeMap<TargetKey, String>,
+    migrations: &BTreeMap<TargetKey, ChartWorkload>,
     report: &mut Report,
 ) {
     // A program that embeds Helm may keep its records elsewhere than `belay` assumes.
@@ -83,7 +84,7 @@ struct Step<'a> {
     cluster: &'a Cluster,
     observed: &'a Observed,
     /// The Job with which this upgrade migrates each target.
-    migrations: &'a BTreeMap<TargetKey, String>,
+    migrations: &'a BTreeMap<TargetKey, ChartWorkload>,
     namespace: &'a str,
 }
 
@@ -95,7 +96,7 @@ impl Step<'_> {
 
         let requests = self.select(&targets).into_iter().map(async |name| {
             let target = TargetKey { namespace: namespace.to_owned(), name: name.to_owned() };
-            let job = self.migrations.get(&target).map(String::as_str);
+            let job = self.migrations.get(&target);
             let patch = announcement.patch(job, &context.cli.annotation_prefix);
             (name, cluster.patch_target(namespace, name, &patch).await)
         });

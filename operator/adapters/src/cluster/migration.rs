@@ -4,7 +4,7 @@ use belay_api::AnnotationPrefix;
 use belay_clock::Clock;
 use belay_engine::{
     migration::{
-        EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationObjects, MigrationQuery,
+        EarlierPod, HelmJob, JOB_LABEL, JobFacts, JobState, MigrationObjects, MigrationQuery,
         MigrationTemplate,
     },
     slim::{self, Pod},
@@ -63,9 +63,9 @@ impl MigrationReader<'_> {
             }
             JobState::Suspended | JobState::Queued(_) | JobState::Succeeded => {}
         }
-        let is_helm_job_running =
-            job.state == JobState::New && self.is_helm_job_running(query).await?;
-        Ok(MigrationObjects { job: Some(job), template: None, earlier_pod, is_helm_job_running })
+        let helm_job =
+            if job.state == JobState::New { self.read_helm_job(query).await? } else { None };
+        Ok(MigrationObjects { job: Some(job), template: None, earlier_pod, helm_job })
     }
 
     /// Reads what is needed to create a Job that does not exist yet.
@@ -78,15 +78,14 @@ impl MigrationReader<'_> {
         let template =
             cron_job.map(|cron_job| MigrationTemplate::from_cron_job(&cron_job, self.prefix));
         let earlier_pod = self.find_earlier_pod(&query.job).await?;
-        let is_helm_job_running = self.is_helm_job_running(query).await?;
-        Ok(MigrationObjects { job: None, template, earlier_pod, is_helm_job_running })
+        let helm_job = self.read_helm_job(query).await?;
+        Ok(MigrationObjects { job: None, template, earlier_pod, helm_job })
     }
 
-    async fn is_helm_job_running(&self, query: &MigrationQuery) -> Result<bool, RequestError> {
-        let Some(name) = &query.helm_job else { return Ok(false) };
+    async fn read_helm_job(&self, query: &MigrationQuery) -> Result<Option<HelmJob>, RequestError> {
+        let Some(name) = &query.helm_job else { return Ok(None) };
         let job = self.sender.get_opt::<slim::Job>(self.namespace, name).await?;
-        let state = job.map(|job| JobFacts::from_job(&job).state);
-        Ok(!matches!(state, None | Some(JobState::Succeeded | JobState::Failed(_))))
+        Ok(job.as_ref().map(HelmJob::from_job))
     }
 
     /// Returns the Job's facts with what its pods show and, if no pod is active, what its events

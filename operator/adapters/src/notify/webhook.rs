@@ -72,7 +72,8 @@ impl PostFailure {
             _ => "",
         };
 
-        let retry_after = retry_after::in_headers(response.headers(), Timestamp::now());
+        let retry_after = retry_after::until_reset(response.headers())
+            .or_else(|| retry_after::in_headers(response.headers(), Timestamp::now()));
         Self {
             cause: format!("the receiver answered {status}{hint}"),
             is_final,

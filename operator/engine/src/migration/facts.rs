@@ -57,8 +57,16 @@ pub struct MigrationObjects {
     /// started.
     #[serde(rename = "earlier")]
     pub earlier_pod: Option<EarlierPod>,
-    /// Whether the query's `helm_job` has not ended. Belay looks for it at the same times.
-    pub is_helm_job_running: bool,
+    /// The query's `helm_job`, if that exists. Belay looks for it at the same times.
+    pub helm_job: Option<HelmJob>,
+}
+
+/// The Job with which a Helm upgrade migrates. An earlier upgrade may have left it behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HelmJob {
+    pub created: Timestamp,
+    pub has_ended: bool,
 }
 
 /// A pod of an earlier migration that has not ended.
@@ -130,6 +138,15 @@ pub enum PodState {
     Missing,
     /// The API server refuses to create it.
     Refused,
+}
+
+impl HelmJob {
+    pub fn from_job(job: &slim::Job) -> Self {
+        Self {
+            created: job.metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
+            has_ended: matches!(job_state(job), JobState::Succeeded | JobState::Failed(_)),
+        }
+    }
 }
 
 impl EarlierPod {

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     facts::{
-        EarlierPod, JOB_LABEL, JobFacts, JobState, MigrationFacts, MigrationObjects,
+        EarlierPod, HelmJob, JOB_LABEL, JobFacts, JobState, MigrationFacts, MigrationObjects,
         MigrationQuery, MigrationTemplate, PodState, RefusedJob,
     },
     images::{MigrationTags, TagChange},
@@ -39,6 +39,8 @@ const MAX_STEM: usize = 32;
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 /// How long Helm may take from the announcement of an upgrade until it has created a hook.
 const TIME_TO_CREATE_JOB: SignedDuration = SignedDuration::from_secs(15);
+/// The same for a hook that comes after the rollout, for which Helm waits this long by default.
+const TIME_TO_CREATE_LATE_JOB: SignedDuration = SignedDuration::from_mins(5);
 
 /// A write to the Job of a migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -271,8 +273,8 @@ impl Migration<'_> {
         })
     }
 
-    /// Waits for any pod of an earlier migration. The pod of a deleted Job keeps running through
-    /// its grace period, and an orphaned pod runs until it finishes.
+    /// Waits for the Job of a Helm upgrade, and for any pod of an earlier migration. The pod of a
+    /// deleted Job keeps running through its grace period, and an orphaned pod runs until it ends.
     fn wait_for_other_migration(&self, objects: &MigrationObjects) -> Option<MigrationStep> {
         if let Some(wait) = self.wait_for_helm(objects) {
             return Some(wait);
@@ -287,12 +289,15 @@ impl Migration<'_> {
     /// A Helm upgrade runs the chart's migration again, and creates that Job only after its
     /// announcement.
     fn wait_for_helm(&self, objects: &MigrationObjects) -> Option<MigrationStep> {
-        let Announced { time, job, .. } = self.announced.as_ref()?;
+        let Announced { time, job, is_job_late, .. } = self.announced.as_ref()?;
         let since = Timestamp::from_second(*time).ok()?;
-        let may_come = self.now.duration_since(since).abs() < TIME_TO_CREATE_JOB;
+        let limit = if *is_job_late { TIME_TO_CREATE_LATE_JOB } else { TIME_TO_CREATE_JOB };
+        let may_come = self.now.duration_since(since).abs() < limit
+            && objects.helm_job.is_none_or(|job| job.created <= since);
+        let is_running = objects.helm_job.is_some_and(|job| !job.has_ended);
         let message =
             format!("the migration waits for the Job {} of a Helm upgrade", job.as_ref()?);
-        (may_come || objects.is_helm_job_running).then(|| self.wait(since, message))
+        (may_come || is_running).then(|| self.wait(since, message))
     }
 
     fn wait(&self, since: Timestamp, message: String) -> MigrationStep {

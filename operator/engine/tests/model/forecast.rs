@@ -353,7 +353,9 @@ fn crashed(shop: &mut Namespace) {
 #[case::allow(crashed, Verb::Allow("1.2.0"), Some("1.2.0"))]
 #[case::deploy(held, Verb::Deploy("1.0.2"), Some("1.0.2"))]
 fn a_forecast_names_the_version_that_starts(
-    #[values(alone, Namespace::with)] create: fn(fn(&mut World)) -> Namespace,
+    #[values(alone, Namespace::with, Namespace::with_twins)] create: fn(
+        fn(&mut World),
+    ) -> Namespace,
     #[values(with_range, World::follow_tags)] source: fn(&mut World),
     #[case] prepare: fn(&mut Namespace),
     #[case] verb: Verb<'_>,
@@ -372,4 +374,15 @@ fn a_forecast_names_the_version_that_starts(
         _ => None,
     };
     assert_eq!(version, expected, "{foreseen:?}");
+}
+
+#[test]
+fn a_forecast_sees_the_one_member_that_differs_from_its_twin() {
+    let mut shop = Namespace::with_twins(|_| {});
+    shop.members[2].annotate("hold", Some("true"));
+    shop.publish("1.2.0");
+    shop.work(100).unwrap();
+
+    let foreseen = shop.foresee(0, Change::None);
+    assert_eq!(foreseen.delays, [Delay::Hold { member: Some("mails".to_owned()) }]);
 }

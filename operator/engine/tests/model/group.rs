@@ -53,11 +53,18 @@ impl Group {
     }
 
     pub(crate) fn with(change: impl FnMut(&mut World)) -> Self {
-        let mut members = vec![
-            member("web", WorkloadKind::Deployment),
-            member("jobs", WorkloadKind::Deployment),
-            member("report", WorkloadKind::CronJob),
-        ];
+        Self::of(&["web", "jobs"], &["report"], change)
+    }
+
+    /// The same, with a second worker and a second CronJob.
+    pub(crate) fn with_twins(change: impl FnMut(&mut World)) -> Self {
+        Self::of(&["web", "jobs", "mails"], &["report", "sweep"], change)
+    }
+
+    fn of(deployments: &[&str], cron_jobs: &[&str], change: impl FnMut(&mut World)) -> Self {
+        let deployments = deployments.iter().map(|name| member(name, WorkloadKind::Deployment));
+        let cron_jobs = cron_jobs.iter().map(|name| member(name, WorkloadKind::CronJob));
+        let mut members: Vec<_> = deployments.chain(cron_jobs).collect();
         members.iter_mut().for_each(change);
         let mut group = Self { members, ..Self::default() };
         group.work(100).unwrap();
@@ -466,6 +473,32 @@ fn a_member_that_helm_moved_ahead_shows_and_the_others_follow() {
     group.publish("1.1.0");
     group.work(200).unwrap();
     assert_eq!((group.versions(), &*ready(&group.members[WEB])), (vec!["1.1.0"; 3], "Ready"));
+}
+
+#[rstest]
+fn a_group_records_what_helm_deploys_before_github_lists_it(#[values(false, true)] joins: bool) {
+    let mut group = Group::new();
+    for member in &mut group.members {
+        member.registry.insert(image("1.1.0"));
+        member.write_image("helm", &image("1.1.0"));
+    }
+    group.work(200).unwrap();
+    assert!(group.members.iter().all(|member| ready(member) == "Ready"));
+
+    group.publish("1.1.0");
+    if joins {
+        group.gain_member();
+    }
+    group.work(200).unwrap();
+    assert!(group.members.iter().all(|member| ready(member) == "Ready"));
+
+    group.members[JOBS].crashing.insert(image("1.2.0"));
+    group.publish("1.2.0");
+    group.work(2_000).unwrap();
+    assert!(group.all_run("1.1.0"), "{:?}", group.versions());
+    group.members[WEB].request_rollback("by-hand", String::new(), false);
+    group.work(200).unwrap();
+    assert!(group.all_run("1.0.0"), "{:?}", group.versions());
 }
 
 #[test]

@@ -45,7 +45,7 @@ impl Jobs {
             self.pods.first().map(|name| EarlierPod { name: name.clone(), since: at(START) });
         let is_read = job.as_ref().is_none_or(|job| job.state == JobState::New);
         let earlier_pod = if is_read { earlier } else { None };
-        MigrationObjects { job, template, earlier_pod, is_helm_job_running: false }
+        MigrationObjects { job, template, earlier_pod, helm_job: None }
     }
 
     pub(crate) fn write(&mut self, write: &JobWrite) -> Result<(), String> {

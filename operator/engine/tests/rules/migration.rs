@@ -6,8 +6,8 @@ use belay_api::{annotations::AnnotationKey, rollback::InitiatorType, target::Gat
 use belay_engine::{
     annotations::LiveContainer,
     migration::{
-        EarlierPod, JobFacts, JobState, JobWrite, MigrationFacts, MigrationObjects, MigrationQuery,
-        MigrationTemplate, PodState, RefusedJob,
+        EarlierPod, HelmJob, JobFacts, JobState, JobWrite, MigrationFacts, MigrationObjects,
+        MigrationQuery, MigrationTemplate, PodState, RefusedJob,
     },
     observed::{Fact, ImageAnswer, RefusalCause},
     plan::Step,
@@ -23,7 +23,7 @@ pub(crate) struct Jobs {
     pub(crate) starts: usize,
     /// A pod of a deleted Job that still runs.
     earlier: Option<EarlierPod>,
-    is_helm_job_running: bool,
+    helm_job: Option<HelmJob>,
     /// The image of a second container that the template names.
     pub(crate) own_image: Option<&'static str>,
     /// The answer with which the API server refuses every write to a Job.
@@ -58,9 +58,9 @@ impl Case {
             ..MigrationTemplate::default()
         });
         let job = self.jobs.all.get(&query.job).cloned();
-        let is_helm_job_running = query.helm_job.is_some() && self.jobs.is_helm_job_running;
+        let helm_job = query.helm_job.as_ref().and(self.jobs.helm_job);
         let earlier_pod = self.jobs.earlier.clone();
-        let found = MigrationObjects { job, template, earlier_pod, is_helm_job_running };
+        let found = MigrationObjects { job, template, earlier_pod, helm_job };
         self.observed.automation.migration.answer =
             Some((query.clone(), Fact::known(found, at(self.now))));
     }
@@ -132,25 +132,30 @@ fn a_release_moves_after_its_migration_and_neither_a_rollback_nor_allow_repeats_
     assert_eq!(case.plan().lookups, []);
 }
 
-#[test]
-fn no_migration_starts_beside_the_one_of_a_helm_upgrade() {
+#[rstest]
+#[case::before_the_rollout(false, 10)]
+#[case::after_the_rollout(true, 100)]
+fn no_migration_starts_beside_the_one_of_a_helm_upgrade(#[case] is_late: bool, #[case] delay: i64) {
     let mut case = Case::new();
     case.settings.migrations = true;
     case.annotate(AnnotationKey::Before, "migrate");
     case.reconcile_until_idle();
     case.publish("v1.1.0");
     let time = at(case.now).as_second();
-    case.target_record().announced = Some(format!(r#"{{"time":{time},"job":"db"}}"#));
+    let announced = format!(r#"{{"time":{time},"job":"db","isJobLate":{is_late}}}"#);
+    case.target_record().announced = Some(announced);
 
-    case.work(10);
+    case.jobs.helm_job = Some(HelmJob { created: at(case.now - DAY), has_ended: true });
+    case.work(delay);
     assert_eq!(case.jobs.starts, 0, "Helm may not have created its Job yet");
 
-    case.jobs.is_helm_job_running = true;
+    let created = at(case.now);
+    case.jobs.helm_job = Some(HelmJob { created, has_ended: false });
     case.work(100);
     assert_eq!(case.jobs.starts, 0);
     assert!(case.message("Progressing").ends_with("the Job db of a Helm upgrade"));
 
-    case.jobs.is_helm_job_running = false;
+    case.jobs.helm_job = Some(HelmJob { created, has_ended: true });
     case.work(10);
     assert_eq!(case.jobs.starts, 1);
 }

@@ -72,7 +72,8 @@ fn an_upgrade_loses_no_hold_or_block_and_starts_no_update() {
             assert_eq!(applies(&steps), [], "{name} in {commit}");
             assert_eq!(now.active, before.active, "{name} in {commit}");
             assert_eq!(now.hold, before.hold, "{name} in {commit}");
-            // A member is opened without its group, so it takes over the block that it has followed.
+            // A member is opened without its group, so it takes over the block that it has
+            // followed.
             let takes_over = is_member && before.blocked.is_empty();
             assert!(takes_over || now.blocked == before.blocked, "{name} in {commit}: {now:?}");
         }

@@ -20,6 +20,13 @@ pub fn in_headers(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     parse(text, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
 }
 
+/// Parses Discord's own header. Its `Retry-After` is in milliseconds, unless the address names a
+/// recent version of its API.
+pub fn until_reset(headers: &HeaderMap) -> Option<Duration> {
+    let seconds = headers.get("x-ratelimit-reset-after")?.to_str().ok()?.parse().ok()?;
+    Some(Duration::try_from_secs_f64(seconds).ok()?.clamp(MIN_DELAY, MAX_DELAY))
+}
+
 /// Finds a delay that a registry puts in the response body, such as `retry-after: 880.5µs, …`.
 pub fn in_body(body: &[u8], now: Timestamp) -> Option<Duration> {
     let start = body.get(..MAX_SEARCHED_BYTES).unwrap_or(body);
@@ -108,6 +115,17 @@ mod tests {
     fn a_delay_in_a_response_body_is_read(#[case] body: &str, #[case] seconds: Option<u64>) {
         let now: Timestamp = "2026-03-01T12:00:00Z".parse().unwrap();
         assert_eq!(in_body(body.as_bytes(), now), seconds.map(Duration::from_secs));
+    }
+
+    #[rstest]
+    #[case("2.5", Some(2.5))]
+    #[case("0.1", Some(1.0))]
+    #[case("-1", None)]
+    #[case("NaN", None)]
+    fn the_time_until_a_reset_is_read(#[case] text: &'static str, #[case] seconds: Option<f64>) {
+        let mut headers = HeaderMap::new();
+        headers.insert("x-ratelimit-reset-after", HeaderValue::from_static(text));
+        assert_eq!(until_reset(&headers), seconds.map(Duration::from_secs_f64));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Refuses an upgrade that would start a version without the migration that `before` names.
 //!
 //! If that is a CronJob of the chart, only the operator runs it. A version that needs both the
-//! migration and a new value then takes two steps: Helm brings the value, and then the operator brings the version.
+//! migration and a new value then takes two steps: Helm brings the value, and then the operator
+//! brings the version.
 
 use std::collections::BTreeSet;
 

@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::mark::end_of_upgrade;
+use crate::chart::ChartWorkload;
 
 /// How long to wait for the guard to see an announcement.
 pub const MAX_WAIT: std::time::Duration = std::time::Duration::from_secs(5);
@@ -53,9 +54,13 @@ impl Announcement {
 
     /// The merge patch for a ReleaseTarget. `job` is the chart's migration for that target, if Helm
     /// runs one.
-    pub fn patch(&self, job: Option<&str>, prefix: &AnnotationPrefix) -> Value {
+    pub fn patch(&self, job: Option<&ChartWorkload>, prefix: &AnnotationPrefix) -> Value {
         let key = prefix.key(AnnotationKey::Announced);
-        let announced = Announced { job: job.map(str::to_owned), ..self.0 };
+        let announced = Announced {
+            job: job.map(|job| job.name.clone()),
+            is_job_late: job.is_some_and(|job| job.hook.is_late),
+            ..self.0
+        };
         json!({ "metadata": { "annotations": { key: announced.to_annotation() } } })
     }
 

@@ -10,6 +10,7 @@ use belay_render_rules::{
     problem::Problem,
     refusal::{Downgrade, NewVersion},
 };
+use belay_workload::annotations::stops_updates;
 
 use crate::{
     helm::{Parent, dry_run::NoDryRun},
@@ -152,7 +153,7 @@ fn check_new_versions(
             if verdict.is_accepted || waived.is_some() {
                 let question = workload.question(container);
                 let hold = workload.upcoming_annotation(AnnotationKey::Hold);
-                let is_held = hold.is_some_and(|hold| hold != "false");
+                let is_held = hold.is_some_and(stops_updates);
                 let acceptance =
                     kept::report_acceptance(&question, running, waived, is_held, &pod.order);
                 accepted.push(acceptance.in_group(workload.group()));

@@ -7,7 +7,10 @@ use belay_api::{
     NamedValue as _,
     annotations::{AnnotationKey, Checked},
 };
-use belay_render_rules::{ObjectName, chart::Chart};
+use belay_render_rules::{
+    ObjectName,
+    chart::{Chart, ChartWorkload},
+};
 
 use crate::program::read::{HookSource, RelatedObjects, Run, TargetKey, Workload};
 
@@ -38,11 +41,14 @@ pub(super) fn decide<'a>(
 
 /// The hook or the Job with which this upgrade migrates each target. The operator starts no
 /// migration beside it.
-pub(super) fn find_migrations(run: &Run<'_>, chart: Chart<'_>) -> BTreeMap<TargetKey, String> {
+pub(super) fn find_migrations(
+    run: &Run<'_>,
+    chart: Chart<'_>,
+) -> BTreeMap<TargetKey, ChartWorkload> {
     let migrations = run.non_hook_workloads().filter_map(|workload| {
         let in_chart = chart.workloads.find(workload.object_name())?;
         let job = chart.migration_of_upgrade(in_chart, !run.settings.no_hooks)?;
-        Some((workload.target_key()?, job.name.clone()))
+        Some((workload.target_key()?, job.clone()))
     });
     migrations.collect()
 }

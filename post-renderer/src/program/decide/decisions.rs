@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_render_rules::{
-    FieldDecision, ImageDecision, ObjectName, chart::Workloads, kept::KeptImage,
+    FieldDecision, ImageDecision, ObjectName,
+    chart::{ChartWorkload, Workloads},
+    kept::KeptImage,
 };
 use serde_json::{Map, Value};
 
@@ -36,7 +38,7 @@ pub(crate) struct Decisions<'a> {
     /// The value of the annotation `checked` for each workload that gets it.
     pub(super) checked: BTreeMap<ObjectName<'a>, String>,
     /// The hook or the Job with which this upgrade migrates each target that has `before`.
-    pub(crate) migrations: BTreeMap<TargetKey, String>,
+    pub(crate) migrations: BTreeMap<TargetKey, ChartWorkload>,
     pub(crate) annotations: Vec<WorkloadAnnotations<'a>>,
     pub(crate) comments: Vec<ChartValueComment>,
     /// What `belay` itself writes to the cluster.

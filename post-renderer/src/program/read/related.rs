@@ -214,7 +214,7 @@ impl<'a> RelatedObjects<'a> {
     }
 
     fn read_jobs(&mut self, run: &Run<'_>, reader: &Reader) {
-        let mut objects = run.manifest.parse_objects(mentions_a_job).objects;
+        let mut objects = super::chart::parse_jobs(run);
         objects.retain(|object| {
             jobs::takes_image_from_workload(&object.value) && jobs::is_immutable(&object.value)
         });

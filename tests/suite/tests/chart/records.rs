@@ -1,4 +1,5 @@
-//! The guard on Helm's records: which ones it refuses, and that it refuses no upgrade with the flag.
+//! The guard on Helm's records: which ones it refuses, and that it refuses no upgrade with the
+//! flag.
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 

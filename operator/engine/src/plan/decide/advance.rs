@@ -188,8 +188,8 @@ fn why_in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str>
     let may_replace_it =
         target.settings.is_manual && target.active.is_some_and(is_written_by_other);
 
-    // A newer version may be the fix for failing pods of any member, or for a Rollback that has failed or is
-    // refused, so it does not wait for those.
+    // A newer version may be the fix for failing pods of any member, or for a Rollback that has
+    // failed or is refused, so it does not wait for those.
     if target.history.has_rollback_under_way() {
         Some("a Rollback is under way")
     } else if is_rolling

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     annotations::ContainerName,
-    history::{images, last_activation, tag},
+    history::{images, is_named_after_image, last_activation, tag},
     image::ImageRef,
     judge::{RolloutState, judge},
     plan::{
@@ -100,7 +100,8 @@ pub(super) fn record<'a>(
     // better than no way back from a version that a person deploys meanwhile.
     let must_go_on = !target.runs_bare_tag() && select::serves_request_without_source(target);
     if target.versions().is_some() || must_go_on {
-        decide_to_write(store_live_release(target, &target.live_version().tag, remark, findings))?;
+        let version = name_as_in_group(target, target.live_version().tag);
+        decide_to_write(store_live_release(target, &version, remark, findings))?;
     }
     Continue(ImageChanges::MayStart)
 }
@@ -253,13 +254,14 @@ pub(super) fn record_foreign(
     if target.active.is_some() || target.versions().is_none() || target.runs_bare_tag() {
         return None;
     }
-    let version = foreign_version(target, replaced)?;
+    let version = name_as_in_group(target, foreign_version(target, replaced)?);
 
-    // Members compare their versions by name. Until the source lists a GitHub release, its name is
-    // unknown, because it may differ from the image's tag.
+    // Until the source lists a GitHub release, its name is unknown, because it may differ from the
+    // image's tag. A member that is behind would take the version under that other name.
     let is_named = target.settings.repo.is_registry()
         || target.settings.is_manual
-        || target.listed_version(&version).is_some();
+        || target.listed_version(&version).is_some()
+        || target.peers.iter().all(|peer| peer.version() == Some(&version));
     if target.settings.group.is_some() && (!is_named || version.ends_with(MIXED_SUFFIX)) {
         return None;
     }
@@ -278,6 +280,15 @@ pub(super) fn record_foreign(
 
     let remark = None;
     store_live_release(target, &version, remark, findings)
+}
+
+/// Members compare their versions by name. So if another member has recorded the live version
+/// before GitHub listed it, the name of that Release counts.
+fn name_as_in_group(target: &Target<'_>, version: String) -> String {
+    let Some(image_tag) = target.image_tag(&target.tag_form(), &version) else { return version };
+    let mut recorded = target.peers.iter().filter_map(|peer| peer.active);
+    let is_recorded = recorded.any(|other| is_named_after_image(other) && tag(other) == image_tag);
+    if is_recorded && !version.ends_with(MIXED_SUFFIX) { image_tag } else { version }
 }
 
 /// The version under which the live images are recorded, which is that of the first container.

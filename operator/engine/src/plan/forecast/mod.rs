@@ -7,6 +7,7 @@
 //! `operator` has the operator's settings, `source` stands in for GitHub and the registry,
 //! `member` for the API server, and `rehearsal` for the controller and the clock.
 
+mod alike;
 mod change;
 mod member;
 mod operator;
@@ -95,6 +96,7 @@ impl Forecast {
 
 /// Predicts what the operator does after `change`, for a target and its whole group.
 pub fn forecast(stored: &StoredTarget, change: Change<'_>, now: Timestamp) -> Forecast {
+    let stored = &stored.without_repetitions();
     let forecast = rehearse(stored, &stored.settings(), change, now);
     if let Err(why) = &stored.published
         && forecast != rehearse(stored, &stored.strictest_settings(), change, now)

@@ -69,9 +69,7 @@ impl<'a> Rehearsal<'a> {
         }
 
         let members = stored.members().map(|member| {
-            let group = Arc::clone(&target.neighbours.group);
-            let neighbours = Neighbours { group, ..stored.neighbours_of(member) };
-            let observed = member.observe(&stored.namespace, neighbours, now);
+            let observed = stored.observe_member(member, Arc::clone(&target.neighbours.group), now);
             let mut changed = member.clone();
             change.make(&mut changed, stored, now);
             Member::new(changed, observed, change, settings, now)

@@ -57,12 +57,28 @@ impl StoredTarget {
 
     /// What the operator would observe of the target itself.
     pub fn observe(&self, now: Timestamp) -> Observed {
-        let mut neighbours = self.neighbours_of(&self.own);
-        if self.is_in_group() {
-            let peers = self.members().map(|member| member.to_peer(&self.prefix));
-            neighbours.group = Group::new(peers.collect()).into();
-        }
-        self.own.observe(&self.namespace, neighbours, now)
+        self.observe_member(&self.own, self.to_group(), now)
+    }
+
+    /// What the operator would observe of each member, by its name.
+    pub fn observe_all(&self, now: Timestamp) -> BTreeMap<String, Observed> {
+        let group = self.to_group();
+        let observe = |member| self.observe_member(member, Arc::clone(&group), now);
+        self.members().map(|member| (member.name.clone(), observe(member))).collect()
+    }
+
+    pub(super) fn observe_member(
+        &self,
+        member: &StoredMember,
+        group: Arc<Group>,
+        now: Timestamp,
+    ) -> Observed {
+        member.observe(&self.namespace, Neighbours { group, ..self.neighbours_of(member) }, now)
+    }
+
+    fn to_group(&self) -> Arc<Group> {
+        let members = self.members().filter(|_| self.is_in_group());
+        Group::new(members.map(|member| member.to_peer(&self.prefix)).collect()).into()
     }
 
     /// What a member's status shows about other targets and operators. The group is left out.

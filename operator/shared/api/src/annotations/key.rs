@@ -193,8 +193,8 @@ table! {
         /// On a ReleaseTarget: the Helm release whose upgrades must be announced, and whether Belay
         /// has changed an image since Helm's last write. The operator writes it for the guard.
         Armed = "armed", WrittenByBelay,
-        /// On a ReleaseTarget: the revision that Helm is about to store, and its migration. `belay` and
-        /// `kubectl release rollback` write it for the guard.
+        /// On a ReleaseTarget: the revision that Helm is about to store, and its migration. `belay`
+        /// and `kubectl release rollback` write it for the guard.
         Announced = "announced", WrittenByBelay,
         /// On a workload: the images that ran before the last `helm upgrade`, those that a rollback
         /// of that upgrade may bring back, and those that `--accept-image` accepted. The

@@ -29,6 +29,9 @@ pub struct Announced {
     /// The hook or the Job with which the upgrade migrates. The operator starts none beside it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
+    /// Whether Helm creates that Job only after the rollout, as a `post-upgrade` hook.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_job_late: bool,
 }
 
 impl Announced {

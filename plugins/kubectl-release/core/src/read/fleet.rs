@@ -9,7 +9,6 @@ use futures::{
     future::{join_all, try_join_all},
     stream,
 };
-use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::DynamicObject};
 
 use super::api::{api_resource, is_bad_request, selecting, workload_resource};
@@ -224,9 +223,11 @@ impl Cluster {
             reads.push(async move {
                 let records =
                     Fact::from(self.read_helm_records(&release.namespace, &release.name).await);
+                let Some(live) = targets.first().and_then(|listed| listed.live()) else { return };
+                let helm_release = HelmRelease::from_records(live, &records);
                 for listed in targets {
                     let prefix = prefix_of(&listed.target.value, prefix);
-                    listed.declared_image = declared_image(listed, &records, &prefix);
+                    listed.declared_image = declared_image(listed, &helm_release, &prefix);
                 }
             });
         }
@@ -283,12 +284,12 @@ fn has_workload_in(
 /// Returns the chart's image for the target's first followed container.
 fn declared_image(
     listed: &ListedTarget,
-    helm_records: &Fact<Vec<Secret>>,
+    helm_release: &HelmRelease,
     prefix: &AnnotationPrefix,
 ) -> Option<DeclaredImage> {
     let live = listed.live()?;
     let status = listed.status()?;
     let followed = live.followed(&status.containers, prefix);
     let container = followed.first()?;
-    DeclaredImage::find(&HelmRelease::from_records(live, helm_records), live, container, prefix)
+    DeclaredImage::find(helm_release, live, container, prefix)
 }

@@ -57,7 +57,10 @@ impl PageInputs<'_> {
     /// version can do that.
     fn needs_force(&self, version: &str) -> bool {
         let members = Members::of(self.snapshot, &self.prefix, self.options.now);
-        members.preview(self.snapshot, version).is_ok_and(|choice| !choice.needs_force.is_empty())
+        members
+            .foresight()
+            .preview(self.snapshot, version)
+            .is_ok_and(|choice| !choice.needs_force.is_empty())
     }
 
     fn skips_hook(&self, version: &str) -> bool {

@@ -3,8 +3,8 @@
 use belay_api::{AnnotationPrefix, Release, shell::ClusterFlags};
 use belay_plugin_core::facts::{
     helm::{
+        ApplyMethod, ParsedRecord,
         declared::recorded_image,
-        record::{ApplyMethod, Record},
         review::{find_workload, to_chart},
     },
     live::{LiveContainer, LiveWorkload},
@@ -21,7 +21,7 @@ use belay_render_rules::{
 /// The next upgrade of a Helm release, as far as it concerns one workload.
 #[derive(Debug)]
 pub(crate) struct NextUpgrade<'a> {
-    record: &'a Record,
+    record: &'a ParsedRecord,
     live: &'a LiveWorkload,
     prefix: &'a AnnotationPrefix,
     workloads: &'a Workloads,
@@ -30,7 +30,7 @@ pub(crate) struct NextUpgrade<'a> {
 
 impl<'a> NextUpgrade<'a> {
     pub(crate) fn new(
-        record: &'a Record,
+        record: &'a ParsedRecord,
         workloads: &'a Workloads,
         live: &'a LiveWorkload,
         prefix: &'a AnnotationPrefix,

@@ -94,7 +94,7 @@ fn check_workload(
         return findings;
     }
 
-    let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
+    let helm_release = target.helm_releases.find(&live, &target.snapshot.helm_records);
     let chart = match &helm_release {
         HelmRelease::Release(record) => {
             Some((record, review::chart_workloads(record, &[&live], target.prefix)))
@@ -435,6 +435,8 @@ mod tests {
     use rstest::rstest;
     use serde_json::{Value, json};
 
+    use belay_plugin_core::facts::helm::HelmReleases;
+
     use super::*;
     use crate::facts::Guards;
 
@@ -474,7 +476,12 @@ mod tests {
 
     fn level_of(snapshot: &Snapshot, check: Check) -> Option<Level> {
         let prefix = AnnotationPrefix::default();
-        let target = TargetInputs { snapshot, prefix: &prefix, guards: &Guards::default() };
+        let target = TargetInputs {
+            snapshot,
+            prefix: &prefix,
+            guards: &Guards::default(),
+            helm_releases: &HelmReleases::default(),
+        };
         let findings = check_target(&target, at(100));
         findings.iter().find(|finding| finding.check == check).map(|finding| finding.level)
     }
@@ -618,7 +625,12 @@ mod tests {
         let status = json!({ "candidates": [{ "tag": "v1.2.0", "gate": "Blocked" }] });
         let snapshot = &snapshot(&[], serde_json::from_value(status).unwrap());
         let prefix = &AnnotationPrefix::default();
-        let target = TargetInputs { snapshot, prefix, guards: &Guards::default() };
+        let target = TargetInputs {
+            snapshot,
+            prefix,
+            guards: &Guards::default(),
+            helm_releases: &HelmReleases::default(),
+        };
         let findings = format!("{:?}", check_target(&target, at(100)));
         // Whether a new release helps depends on the cause of the block, which `why` reads.
         assert!(findings.contains("kubectl release why web"), "{findings}");

@@ -1,7 +1,10 @@
 //! What the checks of one target have in common.
 
 use belay_api::AnnotationPrefix;
-use belay_plugin_core::facts::snapshot::{Snapshot, UnknownReason};
+use belay_plugin_core::facts::{
+    helm::HelmReleases,
+    snapshot::{Snapshot, UnknownReason},
+};
 
 use super::{
     check::Check,
@@ -20,6 +23,7 @@ pub(crate) struct TargetInputs<'a> {
     pub prefix: &'a AnnotationPrefix,
     /// The cluster's `helmGuard` policies.
     pub guards: &'a Guards,
+    pub helm_releases: &'a HelmReleases,
 }
 
 impl TargetInputs<'_> {

@@ -11,7 +11,7 @@ use belay_api::{
 };
 use belay_ownership::Identity;
 use belay_plugin_core::facts::{
-    helm::{ApplyMethod, ChartImage, Record, chart, review},
+    helm::{ApplyMethod, ChartImage, ParsedRecord, Record, chart, review},
     live::{LiveContainer, LiveWorkload},
     snapshot::UnknownReason,
 };
@@ -61,7 +61,7 @@ pub(crate) struct Upgrade<'a> {
     deployed: History,
     /// Whether the newest revision passed through `belay`, as the next one then probably will.
     used_belay: bool,
-    record: &'a Record,
+    record: &'a ParsedRecord,
     prefix: &'a AnnotationPrefix,
     reported: &'a ReportedWorkloads,
 }
@@ -80,7 +80,7 @@ impl<'a> Upgrade<'a> {
     /// Prepares the simulation. `record` is the newest revision, and `deployed` the deployed one if
     /// that is different.
     pub(crate) fn new(
-        record: &'a Record,
+        record: &'a ParsedRecord,
         deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
         reported: &'a ReportedWorkloads,
@@ -260,13 +260,13 @@ impl<'a> Upgrade<'a> {
     }
 
     fn report_refusal(&self, check: Check, mut refusal: Prose) -> Finding {
-        let Record { namespace, name, .. } = self.record;
+        let Record { namespace, name, .. } = &**self.record;
         refusal.problem = format!("{}: {}", refusal.object, refusal.problem);
         Finding::refusal(check, format!("{namespace}/{name}"), refusal)
     }
 
     fn finding(&self, check: Check, level: Level, message: String) -> Finding {
-        let Record { namespace, name, .. } = self.record;
+        let Record { namespace, name, .. } = &**self.record;
         Finding::new(check, level, format!("{namespace}/{name}"), message)
     }
 

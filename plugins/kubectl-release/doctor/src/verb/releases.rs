@@ -89,6 +89,7 @@ impl<'a> HelmReleaseChecker<'a> {
 
         let ParsedManifest { objects, errors } = chart::parse_manifest(&newest.manifest);
         let previous = records.get(1);
+        let newest = &newest.clone().into();
         let upgrade =
             Upgrade::new(newest, previous, self.prefix, reported, self.cluster.flags.clone());
         let installed = read_installed_objects(

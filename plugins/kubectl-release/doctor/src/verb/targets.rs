@@ -11,6 +11,7 @@ use belay_engine::{annotations::target_name, image::ImageRef};
 use belay_plugin_core::{
     Cluster, Error,
     facts::{
+        helm::HelmReleases,
         snapshot::{NamespacedName, Snapshot, deserialize_object, slim::Deployment},
         state::Application,
         summary::TargetSummary,
@@ -85,6 +86,7 @@ pub(super) async fn check(
     let fleets: &BTreeMap<_, _> =
         &names.iter().map(|target| (&target.namespace, SharedFleet::new())).collect();
     let spoken_for = &find_spoken_for(cluster, args, &names, prefix_flag, now).await;
+    let helm_releases = &HelmReleases::default();
     let checks = names.iter().map(|target| async move {
         let NamespacedName { namespace, name } = target;
         let mut snapshot = if spoken_for.contains(target) {
@@ -94,7 +96,7 @@ pub(super) async fn check(
         };
         snapshot.operator_deployments = installation.operators.clone();
         snapshot.gone_namespaces.clone_from(&installation.gone_namespaces);
-        check_snapshot(&snapshot, prefix_flag, guards, now)
+        check_snapshot(&snapshot, prefix_flag, guards, helm_releases, now)
     });
     for target in stream::iter(checks).buffered(MAX_CONCURRENT_READS).collect::<Vec<_>>().await {
         checked.add(target);
@@ -216,10 +218,12 @@ fn check_snapshot(
     snapshot: &Snapshot,
     prefix_flag: Option<&AnnotationPrefix>,
     guards: &Guards,
+    helm_releases: &HelmReleases,
     now: Timestamp,
 ) -> CheckedTargets {
     let prefix = snapshot.prefix(prefix_flag);
-    let findings = check_target(&TargetInputs { snapshot, prefix: &prefix, guards }, now);
+    let findings =
+        check_target(&TargetInputs { snapshot, prefix: &prefix, guards, helm_releases }, now);
 
     let uid = snapshot.workload().and_then(|workload| workload.metadata.uid.clone());
     let stall =

@@ -117,6 +117,27 @@ impl<'a> Members<'a> {
     }
 }
 
+/// Marks each CronJob that needs no group from a person, because `belay` joins it to a workload
+/// with pods.
+pub(crate) fn mark_joining_cron_jobs(uses: &mut [ImageUse]) {
+    let key = |used: &ImageUse| {
+        let image = &used.question.as_ref()?.image;
+        let tag = (image.repository().to_string(), image.tag().map(str::to_owned));
+        Some((used.namespace.clone(), used.setup.helm_release.clone()?, tag))
+    };
+    let with_pods = uses.iter().filter(|used| {
+        used.kind != WorkloadKind::CronJob && !matches!(used.support, Support::Impossible(_))
+    });
+    let with_pods: BTreeSet<_> = with_pods.filter_map(key).collect();
+
+    for used in uses.iter_mut().filter(|used| used.support == Support::NeedsGroup) {
+        let is_free = !used.setup.is_suspended && used.setup.setting(AnnotationKey::Repo).is_none();
+        if is_free && key(used).is_some_and(|key| with_pods.contains(&key)) {
+            used.support = Support::Possible;
+        }
+    }
+}
+
 /// Whoever has given a workload a source for another image, or another source, has decided on it.
 fn can_join(used: &ImageUse, other: &ImageUse) -> bool {
     let source = other.setup.setting(AnnotationKey::Repo);

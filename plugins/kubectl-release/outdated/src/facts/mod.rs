@@ -21,7 +21,7 @@ pub(crate) use self::{
     group::{GroupChoice, NewGroup, SharedGroup, split_if_too_large},
     hook::{SkippedJob, SkippedJobs},
     main_image::{main_image, main_image_of_release},
-    members::Members,
+    members::{Members, mark_joining_cron_jobs},
     needs::RegistryNeeds,
     pods::{CheckedWorkloads, UncheckedPods},
     question::{ImageContent, Question, RepositoryFacts, TagDigests},

@@ -17,7 +17,7 @@ use jiff::Timestamp;
 pub use self::args::OutdatedArgs;
 use self::{args::read_proxy, named::Named, report::Row, steps::Steps};
 use crate::{
-    facts::{ImageUse, Members, UncheckedPods},
+    facts::{ImageUse, Members, UncheckedPods, mark_joining_cron_jobs},
     read::{
         images::{add_pod_digests, list_images, list_unchecked_pods},
         registries::{Answers, Deadline, DockerConfig, Registries},
@@ -36,6 +36,7 @@ pub(crate) async fn run(args: &OutdatedArgs, session: &mut Session<'_>) -> Resul
     let (mut uses, refusals) =
         list_images(&cluster, namespace, args.selector.as_deref(), &prefix).await?;
     out.print_notes(refusals.iter().map(|error| format!("warning: {}", error.message)))?;
+    mark_joining_cron_jobs(&mut uses);
     let named =
         args.name.as_ref().map(|name| named::keep(&mut uses, name, &cluster)).transpose()?;
     if args.check

@@ -1,5 +1,7 @@
 //! Joins Helm's record of a release with what Belay knows about its workloads.
 
+use std::sync::Arc;
+
 use belay_api::{
     AnnotationPrefix,
     shell::{ClusterFlags, quote},
@@ -109,7 +111,7 @@ impl Installation {
             cluster_flags: flags.clone(),
         };
 
-        let helm_release = HelmRelease::Release(Box::new(record.clone()));
+        let helm_release = HelmRelease::Release(Arc::new(record.clone().into()));
         for snapshot in targets {
             installation.add_target(snapshot, &helm_release, &snapshot.prefix(prefix))?;
         }

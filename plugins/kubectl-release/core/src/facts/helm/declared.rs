@@ -8,8 +8,8 @@ use belay_render_rules::history::ChartChange;
 use serde_json::{Value, json};
 
 use super::{
-    chart::{UnknownChartImage, history_of, workload_as_rendered},
-    record::Record,
+    ParsedRecord,
+    chart::{UnknownChartImage, workload_as_rendered},
     release::HelmRelease,
 };
 use crate::facts::live::{LiveContainer, LiveWorkload, tag};
@@ -56,13 +56,12 @@ impl DeclaredImage {
 
 /// Returns the container's image in the chart, if Helm's record shows it for certain.
 pub fn recorded_image(
-    record: &Record,
+    record: &ParsedRecord,
     live: &LiveWorkload,
     container: &LiveContainer,
     prefix: &AnnotationPrefix,
 ) -> Option<String> {
-    let history = history_of(record);
-    let stored = history.current_objects().find(|stored| {
+    let stored = record.history().current_objects().find(|stored| {
         let object = stored.object();
         object["kind"] == *live.kind && object["metadata"]["name"] == *live.name
     })?;

@@ -1,7 +1,7 @@
 //! Forecasts a target's next `helm upgrade` under Helm 3 and 4, with and without the post-renderer.
 
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
-use belay_engine::annotations::COPIES_LOST;
+use belay_engine::annotations::{COPIES_LOST, is_helm};
 use belay_ownership::Identity;
 
 use super::{
@@ -72,8 +72,11 @@ impl Forecast {
         let image_key = prefix.key(AnnotationKey::Image);
         let chart_annotation = record.and_then(|record| annotation(record, wanted, &image_key));
 
+        // The search for hooks is slow, and `belay` strips no image that only Helm owns.
+        let may_be_stripped = owners.iter().any(|owner| !is_helm(owner.manager()));
         let inputs = UpgradeInputs {
-            has_risky_hook: record.is_some_and(|record| has_risky_hook(record, live, prefix)),
+            has_risky_hook: may_be_stripped
+                && record.is_some_and(|record| has_risky_hook(record, live, prefix)),
             chart,
             method: record.map(|record| record.method),
             live_image: image,

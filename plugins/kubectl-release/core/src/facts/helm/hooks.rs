@@ -4,16 +4,12 @@ use belay_api::AnnotationPrefix;
 use belay_engine::{image::ImageRef, order::Order};
 use belay_render_rules::{chart::ChartWorkload, hook_risk::Surroundings};
 
-use super::{
-    chart::{is_from_chart, readable_objects},
-    record::Record,
-    review::chart_workloads,
-};
+use super::{ParsedRecord, chart::is_from_chart, record::Record, review::chart_workloads};
 use crate::facts::live::LiveWorkload;
 
 /// Whether a hook keeps `belay` from stripping in the next upgrade, if the chart stays the same.
 pub(super) fn has_risky_hook(
-    record: &Record,
+    record: &ParsedRecord,
     live: &LiveWorkload,
     prefix: &AnnotationPrefix,
 ) -> bool {
@@ -21,8 +17,6 @@ pub(super) fn has_risky_hook(
         return false;
     }
 
-    let manifests = record.hooks.iter().chain([&record.manifest]);
-    let objects: Vec<_> = manifests.flat_map(|manifest| readable_objects(manifest)).collect();
     let workloads = chart_workloads(record, &[live], prefix);
     let is_followed = &|namespace: &str, stored: &str| {
         let neighbours = workloads.iter().filter(|workload| workload.namespace == namespace);
@@ -32,7 +26,7 @@ pub(super) fn has_risky_hook(
 
     let is_upgrade = Some(true);
     let surroundings =
-        Surroundings { namespace: &record.namespace, objects: &objects, is_followed };
+        Surroundings { namespace: &record.namespace, objects: record.all_objects(), is_followed };
     surroundings.find_risk_before_apply(is_upgrade).is_some()
 }
 

@@ -8,6 +8,7 @@ pub mod deployed;
 pub mod forecast;
 mod hooks;
 pub mod k3s;
+mod parsed;
 pub mod predict;
 pub mod record;
 mod release;
@@ -19,7 +20,8 @@ pub use self::{
     chart::ChartImage,
     declared::DeclaredImage,
     forecast::Forecast,
+    parsed::ParsedRecord,
     predict::UpgradeOutcome,
     record::{ApplyMethod, Record},
-    release::{HelmRelease, RELEASE_NAMESPACE},
+    release::{HelmRelease, HelmReleases, RELEASE_NAMESPACE},
 };

@@ -10,21 +10,22 @@ use belay_render_rules::{
 };
 
 use super::{
-    chart,
+    ParsedRecord, chart,
     record::{ApplyMethod, Record},
     release::HelmRelease,
 };
 use crate::facts::{live::LiveWorkload, snapshot::Snapshot};
 
 /// Returns the record's workloads and upgrade hooks, with the groups that `belay` would make. A
-/// workload that is in `live` gets its settings from there, because somebody may have changed them with kubectl.
+/// workload that is in `live` gets its settings from there, because somebody may have changed them
+/// with kubectl.
 pub fn chart_workloads(
-    record: &Record,
+    record: &ParsedRecord,
     live: &[&LiveWorkload],
     prefix: &AnnotationPrefix,
 ) -> Workloads {
-    let history = chart::history_of(record);
-    let mut workloads: Vec<_> = history
+    let mut workloads: Vec<_> = record
+        .history()
         .current_objects()
         .filter_map(|stored| chart::workload_as_rendered(stored, prefix))
         .collect();
@@ -39,9 +40,9 @@ pub fn chart_workloads(
 
     // Only a record that Helm 3 wrote names no apply method.
     let are_hidden = record.method == ApplyMethod::Unspecified;
-    let objects = record.upgrade_hooks.iter().flat_map(|hook| chart::readable_objects(hook));
+    let objects = record.upgrade_hook_objects().iter();
     let hooks =
-        objects.filter_map(|hook| ChartWorkload::from_object(&hook, &record.namespace, prefix));
+        objects.filter_map(|hook| ChartWorkload::from_object(hook, &record.namespace, prefix));
     workloads.extend(hooks.map(|hook| if are_hidden { hook.hidden() } else { hook }));
     to_chart(record, &workloads.into(), prefix).with_groups()
 }
@@ -103,7 +104,7 @@ pub fn skipped_hook_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option
 
 /// Names the hooks and Jobs of a release that the updates of these workloads would skip.
 pub fn name_skipped_hooks(
-    record: &Record,
+    record: &ParsedRecord,
     members: &[&LiveWorkload],
     prefix: &AnnotationPrefix,
 ) -> Vec<String> {

@@ -128,7 +128,7 @@ pub fn choose_release<'s>(
     let releases: Vec<_> = target.snapshot.releases.values().collect();
 
     // An operator that is down has not seen the running version arrive, so what ran last to its
-    // knowledge is the version to go to. Nor does a group record a version before GitHub lists it.
+    // knowledge is the version to go to.
     let running = target.release_of(target.image()).map(name);
     let last_known = find_last_known(target, &releases);
     if let Some(replaced) = last_known.filter(|release| running != Some(name(release))) {

@@ -1,5 +1,7 @@
 //! Previews a request of `deploy`, and reads the requests that the workloads carry.
 
+use std::{cell::OnceCell, collections::BTreeMap};
+
 use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_engine::{
     annotations::annotation,
@@ -36,18 +38,15 @@ impl<'a> Members<'a> {
         member.live(self.prefix)
     }
 
-    /// Predicts what the operator will make of the tag `typed` for one member.
-    pub fn preview(self, member: &Snapshot, typed: &str) -> Result<Choice, Refusal> {
-        let (observed, settings) = self.engine_input(member)?;
-        foresee_deploy(&observed, &settings, self.now, typed)
+    /// Prepares to ask the operator's rules about any of the members.
+    pub fn foresight(self) -> Foresight<'a> {
+        Foresight { members: self, input: OnceCell::new() }
     }
 
-    /// Checks the tag `typed` for one member, before Helm deploys it.
-    pub fn preview_for_helm(self, member: &Snapshot, typed: &str) -> HelmForecast {
-        match self.engine_input(member) {
-            Ok((observed, settings)) => foresee_helm_deploy(&observed, &settings, self.now, typed),
-            Err(refusal) => HelmForecast::Refused(refusal),
-        }
+    /// Predicts what the operator will make of the tag `typed` for each member.
+    pub fn preview_all(self, typed: &str) -> Result<Vec<Choice>, Refusal> {
+        let foresight = self.foresight();
+        self.all.iter().map(|member| foresight.preview(member, typed)).collect()
     }
 
     pub fn request_on(self, member: &Snapshot) -> Option<DeployRequest> {
@@ -57,15 +56,55 @@ impl<'a> Members<'a> {
             AnnotationKey::Deploy,
         )?)
     }
+}
 
-    /// Why the request with this `id` will not begin an update on the member.
-    pub fn why_closed(self, member: &Snapshot, id: &str) -> Option<&'static str> {
-        let (observed, settings) = self.engine_input(member).ok()?;
-        why_request_is_closed(&observed, &settings, self.now, id)
+/// Asks the operator's rules about the members. Their objects are converted once for all of them.
+pub struct Foresight<'a> {
+    members: Members<'a>,
+    input: OnceCell<Result<EngineInput, Refusal>>,
+}
+
+struct EngineInput {
+    observed: BTreeMap<String, Observed>,
+    settings: Settings,
+}
+
+impl Foresight<'_> {
+    /// Predicts what the operator will make of the tag `typed` for one member.
+    pub fn preview(&self, member: &Snapshot, typed: &str) -> Result<Choice, Refusal> {
+        let (observed, settings) = self.engine_input(member)?;
+        foresee_deploy(observed, settings, self.members.now, typed)
     }
 
-    pub(super) fn engine_input(self, member: &Snapshot) -> Result<(Observed, Settings), Refusal> {
-        let stored = self.stored(member).map_err(|why| Refusal::other(why.to_string()))?;
-        Ok((stored.observe(self.now), stored.settings()))
+    /// Checks the tag `typed` for one member, before Helm deploys it.
+    pub fn preview_for_helm(&self, member: &Snapshot, typed: &str) -> HelmForecast {
+        match self.engine_input(member) {
+            Ok((observed, settings)) => {
+                foresee_helm_deploy(observed, settings, self.members.now, typed)
+            }
+            Err(refusal) => HelmForecast::Refused(refusal),
+        }
+    }
+
+    /// Why the request with this `id` will not begin an update on the member.
+    pub fn why_closed(&self, member: &Snapshot, id: &str) -> Option<&'static str> {
+        let (observed, settings) = self.engine_input(member).ok()?;
+        why_request_is_closed(observed, settings, self.members.now, id)
+    }
+
+    fn engine_input(&self, member: &Snapshot) -> Result<(&Observed, &Settings), Refusal> {
+        let members = self.members;
+        let input = self.input.get_or_init(|| {
+            let stored = members.stored(member).map_err(|why| Refusal::other(why.to_string()))?;
+            Ok(EngineInput {
+                observed: stored.observe_all(members.now),
+                settings: stored.settings(),
+            })
+        });
+
+        let input = input.as_ref().map_err(Clone::clone)?;
+        let unreadable =
+            || Refusal::other(format!("the workload of {} cannot be read", member.name));
+        Ok((input.observed.get(&member.name).ok_or_else(unreadable)?, &input.settings))
     }
 }

@@ -21,7 +21,7 @@ use belay_engine::{
 };
 use kube::ResourceExt;
 
-use super::{Members, followed_containers};
+use super::{Foresight, Members, followed_containers};
 use crate::facts::{
     arrival::{Arrival, WorkloadState, describe_failure},
     policy_refusal::is_refused_by_policy,
@@ -58,7 +58,9 @@ pub enum DeployProgress {
 impl<'a> Members<'a> {
     /// How far the version has come, and the member that shows it.
     pub fn progress(self, awaited: Awaited<'_>) -> Option<(DeployProgress, &'a Snapshot)> {
-        let members = self.all.iter().map(|member| (self.progress_of(member, awaited), member));
+        let foresight = &self.foresight();
+        let members =
+            self.all.iter().map(|member| (self.progress_with(foresight, member, awaited), member));
         members.min_by(|(left, _), (right, _)| left.cmp(right))
     }
 
@@ -74,6 +76,15 @@ impl<'a> Members<'a> {
     }
 
     pub fn progress_of(self, member: &Snapshot, awaited: Awaited<'_>) -> DeployProgress {
+        self.progress_with(&self.foresight(), member, awaited)
+    }
+
+    fn progress_with(
+        self,
+        foresight: &Foresight<'_>,
+        member: &Snapshot,
+        awaited: Awaited<'_>,
+    ) -> DeployProgress {
         let release = member.releases.values().find(|release| tag(release) == awaited.version);
         // A later request for the same version takes the record over.
         if let Some((release, request)) = release.zip(awaited.request)
@@ -82,7 +93,7 @@ impl<'a> Members<'a> {
         {
             return match judge(member, release, chosen.ordinal) {
                 Some(progress) => progress,
-                None => self.before_rollout(member, release, &chosen, awaited),
+                None => self.before_rollout(foresight, member, release, &chosen, awaited),
             };
         }
         self.already_in_place(member, awaited)
@@ -91,6 +102,7 @@ impl<'a> Members<'a> {
     /// The progress of a request that has not begun a run on this member.
     fn before_rollout(
         self,
+        foresight: &Foresight<'_>,
         member: &Snapshot,
         release: &Release,
         chosen: &Chosen,
@@ -124,7 +136,7 @@ impl<'a> Members<'a> {
                 DeployProgress::Healthy
             };
         }
-        if let Some(why) = self.why_closed(member, &chosen.request) {
+        if let Some(why) = foresight.why_closed(member, &chosen.request) {
             return DeployProgress::NotBegun(why.to_owned());
         }
 

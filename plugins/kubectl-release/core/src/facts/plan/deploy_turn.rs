@@ -54,10 +54,11 @@ impl Members<'_> {
         }
 
         let Some(accepted) = earlier.acceptance() else { return Turn::Ask };
+        let foresight = self.foresight();
         let behind: Vec<_> = self
             .all
             .iter()
-            .filter(|member| self.why_closed(member, &earlier.id).is_none())
+            .filter(|member| foresight.why_closed(member, &earlier.id).is_none())
             .collect();
         if behind.is_empty() {
             Turn::Ask

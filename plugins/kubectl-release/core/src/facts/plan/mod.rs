@@ -23,7 +23,7 @@ use jiff::Timestamp;
 pub(super) use self::route::choose_route;
 pub(crate) use self::route::names_release;
 pub use self::{
-    deploy::Members,
+    deploy::{Foresight, Members},
     deploy_progress::{Awaited, DeployProgress},
     deploy_turn::{Turn, Wish},
     forecast::{
@@ -115,6 +115,6 @@ pub fn why_first_update_waits(
     }
 
     let members = Members { all: snapshot.require_members().ok()?, is_frozen: false, prefix, now };
-    let (observed, settings) = members.engine_input(snapshot).ok()?;
-    Some(foresee_first_update(&observed, &settings, now)?.message)
+    let stored = members.stored(snapshot).ok()?;
+    Some(foresee_first_update(&stored.observe(now), &stored.settings(), now)?.message)
 }

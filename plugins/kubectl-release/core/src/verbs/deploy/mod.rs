@@ -75,8 +75,7 @@ async fn attempt(
 
     let members = members_of(&target.snapshot, target, session.out.now());
     let refused = |refusal| refusal::to_error(&refusal, target, args, members.now);
-    let choices = members.all.iter().map(|member| members.preview(member, &args.tag));
-    let choices: Vec<Choice> = choices.collect::<Result<_, _>>().map_err(refused)?;
+    let choices = members.preview_all(&args.tag).map_err(refused)?;
     let Some(choice) = choices.first() else {
         return Err(Error::other(format!("the workload of {} cannot be read", args.name)));
     };

@@ -102,9 +102,10 @@ fn distinct_rows<'t>(label: &str, texts: impl Iterator<Item = &'t String>) -> Ve
 }
 
 fn describe_unfinished_request(members: Members<'_>) -> Option<String> {
+    let foresight = members.foresight();
     members.all.iter().find_map(|member| {
         let earlier = members.request_on(member)?;
-        let is_open = members.why_closed(member, &earlier.id).is_none();
+        let is_open = foresight.why_closed(member, &earlier.id).is_none();
         is_open.then(|| format!("the unfinished request of {} for {}", earlier.by, earlier.tag))
     })
 }

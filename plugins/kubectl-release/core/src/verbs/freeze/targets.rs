@@ -43,8 +43,8 @@ impl<'a> Targets<'a> {
         Self { cluster, listed: listed.collect(), prefix_flag }
     }
 
-    /// Returns a line for each application that moves in spite of the freeze, or because it ends. The
-    /// namespace must be frozen during this call, or the operator may move before it is read.
+    /// Returns a line for each application that moves in spite of the freeze, or because it ends.
+    /// The namespace must be frozen during this call, or the operator may move before it is read.
     pub(super) async fn forecast(&self, action: FreezeAction<'_>, now: Timestamp) -> Vec<String> {
         let fleet = SharedFleet::new();
         let mut forecasts = Vec::new();

@@ -113,7 +113,8 @@ async fn read_targets(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Vec
         let mut read = BTreeSet::new();
         let shared = SharedFleet::new();
         while let Some(name) = names.difference(&read).next().cloned() {
-            let parts = SnapshotParts { group: true, ..parts() };
+            // Any other target is a member of a group that has been read.
+            let parts = SnapshotParts { group: args.names.contains(&name), ..parts() };
             let snapshot = cluster.read_snapshot_among(&cluster.namespace, &name, parts, &shared);
             let target = Target::from_snapshot(cluster.clone(), snapshot.await, session).await?;
             names.extend(members_with_copies(&target));

@@ -13,7 +13,7 @@ use super::patch::annotation_keys;
 use crate::{
     Cluster,
     facts::{
-        helm::{Forecast, HelmRelease},
+        helm::{Forecast, HelmReleases},
         plan::followed_containers,
     },
     print::plan::{Plan, Row, row},
@@ -45,7 +45,7 @@ fn rows_for_one(target: &Target) -> Vec<Row> {
     rows.extend(rows_about_pause(target).into_iter().flatten());
 
     // Several containers often have the same forecast, which is then printed once.
-    let forecasts = forecast_upgrades(target);
+    let forecasts = forecast_upgrades(target, &HelmReleases::default());
     let mut helm_lines: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
     helm_lines.dedup();
     for line in helm_lines {
@@ -68,6 +68,7 @@ fn rows_for_several(targets: &[Target]) -> Vec<Row> {
     let mut rows = Vec::new();
     let mut warnings = BTreeMap::<_, Vec<_>>::new();
     let mut not_kept = Vec::new();
+    let helm_releases = HelmReleases::default();
     for (target, name) in targets.iter().zip(&names) {
         for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
             let label = if rows.is_empty() { "stays" } else { "" };
@@ -79,7 +80,7 @@ fn rows_for_several(targets: &[Target]) -> Vec<Row> {
         for warning in list_warnings(target) {
             warnings.entry(warning).or_default().push(name.as_str());
         }
-        if !forecast_upgrades(target).iter().all(Forecast::is_kept_by_plain_helm) {
+        if !forecast_upgrades(target, &helm_releases).iter().all(Forecast::is_kept_by_plain_helm) {
             not_kept.push(name.as_str());
         }
     }
@@ -144,14 +145,14 @@ fn rows_about_pause(target: &Target) -> Option<[Row; 2]> {
 }
 
 /// Forecasts the next `helm upgrade` after Belay has left.
-fn forecast_upgrades(target: &Target) -> Vec<Forecast> {
+fn forecast_upgrades(target: &Target, helm_releases: &HelmReleases) -> Vec<Forecast> {
     // Predict it for the workload as it will be: without Belay's annotations, and without the
     // operator among the owners.
     let mut live = target.live.clone();
     for key in annotation_keys(&target.live, &target.prefix) {
         live.annotations.remove(&key);
     }
-    let helm_release = HelmRelease::from_records(&live, &target.snapshot.helm_records);
+    let helm_release = helm_releases.find(&live, &target.snapshot.helm_records);
 
     let mut forecasts = Vec::new();
     for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {

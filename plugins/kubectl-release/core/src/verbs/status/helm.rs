@@ -29,7 +29,7 @@ impl TargetView<'_> {
         let helm_release = HelmRelease::from_records(live, &self.snapshot.helm_records);
         let (release, detail) = match &helm_release {
             HelmRelease::Release(record) if record.has_failed() || record.is_pending() => {
-                let Record { name, namespace, revision, status, .. } = &**record;
+                let Record { name, namespace, revision, status, .. } = &***record;
                 let history =
                     self.snapshot.cluster_flags.helm(format!("history {name} -n {namespace}"));
                 let detail = warning(&format!("revision {revision} {status}"))

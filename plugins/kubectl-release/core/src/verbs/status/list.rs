@@ -150,8 +150,8 @@ fn gate_label(gate: Gate) -> &'static str {
     }
 }
 
-/// Returns a note for each application whose pods fail or are missing, and for each newer release that
-/// needs a person or that the table has no room for.
+/// Returns a note for each application whose pods fail or are missing, and for each newer release
+/// that needs a person or that the table has no room for.
 pub(super) fn notes(fleet: &Fleet, table: &Table, options: &DisplayOptions) -> Vec<String> {
     let shows_wanted = table.shows("WANTED", options.style);
     let mut notes = Vec::new();

@@ -100,13 +100,13 @@ impl Steps<'_> {
         self.keys = ChartKeys::find(&self.members.with_pods_first(), &lookup);
         self.has_tag_of_chart = !is_followed && lookup.has_tag_of_chart(used.container_id());
 
+        let in_chart = chart_workloads(&record.clone().into(), &[], prefix);
         // The job runs Helm for each commit, and so the chart's hooks.
         if self.deploys_commits() {
-            return self.allow_to_differ(&chart_workloads(&record, &[], prefix));
+            return self.allow_to_differ(&in_chart);
         }
 
         let group = whole_group(&self.members, self.shared_group.as_ref());
-        let in_chart = chart_workloads(&record, &[], prefix);
         let describe =
             |jobs: &[&ChartWorkload]| SkippedJobs::describe(jobs, &record, &chart, &containers);
         if let Some(HookChoice { step, migration }) =

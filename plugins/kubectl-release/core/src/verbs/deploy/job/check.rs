@@ -119,7 +119,7 @@ fn check_target(
         check_holds(target, members, args)?;
     }
 
-    let remark = match members.preview_for_helm(&target.snapshot, &args.tag) {
+    let remark = match members.foresight().preview_for_helm(&target.snapshot, &args.tag) {
         HelmForecast::Clear => None,
         HelmForecast::Blocked(_) if args.force => None,
         HelmForecast::Unjudged(why) => Some(format!("Belay cannot check {}: {why}", args.name)),

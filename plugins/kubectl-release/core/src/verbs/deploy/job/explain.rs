@@ -63,7 +63,7 @@ impl Job<'_> {
         if let Some(Trouble { member: name, cause }) = &trouble {
             let more = member.filter(|member| !member.is_absent());
             let more = more.map(|member| format!("; for more: {}", member.command(NextStep::Why)));
-            let retry = match members.preview_for_helm(&snapshot, tag) {
+            let retry = match members.foresight().preview_for_helm(&snapshot, tag) {
                 HelmForecast::Blocked(names) => {
                     format!(" after: {}", steps_to_allow(&names, members, tag))
                 }

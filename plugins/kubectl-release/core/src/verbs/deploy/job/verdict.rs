@@ -37,8 +37,9 @@ impl Job<'_> {
 
         let target = Target::from_snapshot(helm.cluster.clone(), snapshot, session).await?;
         let members = members_of(&target.snapshot, &target, session.out.now());
+        let foresight = members.foresight();
         for member in members.all {
-            if let HelmForecast::Unjudged(why) = members.preview_for_helm(member, &args.tag) {
+            if let HelmForecast::Unjudged(why) = foresight.preview_for_helm(member, &args.tag) {
                 let message = format!("Belay cannot judge {} on {}: {why}", args.tag, member.name);
                 return Err(Error::other(message).with_hint(member.command(NextStep::Why)));
             }
