@@ -118,7 +118,9 @@ fn a_good_release_reaches_the_cron_job_last(#[values(false, searches(true))] is_
     );
     group.work(100).unwrap();
     assert_eq!(group.versions(), ["1.1.0"; 3]);
-    assert!(group.members.iter().all(|member| ready(member) == "Ready"));
+    for member in &group.members {
+        assert_eq!(ready(member), "Ready", "{}", condition(member, "Ready"));
+    }
 }
 
 #[rstest]
@@ -476,26 +478,40 @@ fn a_member_that_helm_moved_ahead_shows_and_the_others_follow() {
 }
 
 #[rstest]
-fn a_group_records_what_helm_deploys_before_github_lists_it(#[values(false, true)] joins: bool) {
+fn a_group_records_what_helm_deploys_before_github_lists_it(
+    #[values(None, Some("1.0.0"), Some("1.1.0"))] joins_with: Option<&str>,
+    #[values(false, true)] does_last_fail: bool,
+) {
     let mut group = Group::new();
     for member in &mut group.members {
         member.registry.insert(image("1.1.0"));
         member.write_image("helm", &image("1.1.0"));
     }
     group.work(200).unwrap();
-    assert!(group.members.iter().all(|member| ready(member) == "Ready"));
+    for member in &group.members {
+        assert_eq!(ready(member), "Ready", "{}", condition(member, "Ready"));
+    }
 
     group.publish("1.1.0");
-    if joins {
+    if let Some(version) = joins_with {
         group.gain_member();
+        group.members.last_mut().unwrap().write_image("helm", &image(version));
     }
     group.work(200).unwrap();
-    assert!(group.members.iter().all(|member| ready(member) == "Ready"));
+    for member in &group.members {
+        assert_eq!(ready(member), "Ready", "{}", condition(member, "Ready"));
+    }
 
-    group.members[JOBS].crashing.insert(image("1.2.0"));
+    let last =
+        group.members.iter().rposition(|member| member.deployment.kind != WorkloadKind::CronJob);
+    let failing = if does_last_fail { last.unwrap() } else { WEB };
+    group.members[failing].crashing.insert(image("1.2.0"));
     group.publish("1.2.0");
     group.work(2_000).unwrap();
     assert!(group.all_run("1.1.0"), "{:?}", group.versions());
+    for member in &group.members {
+        assert_eq!(condition(member, "Stalled"), "", "{}", member.name());
+    }
     group.members[WEB].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
     assert!(group.all_run("1.0.0"), "{:?}", group.versions());
@@ -704,7 +720,9 @@ fn an_approval_that_reached_half_a_group_moves_nobody(
     for index in [WEB, REPORT, JOBS] {
         group.work(600).unwrap();
         assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0"; 3], 0));
-        assert!(group.members.iter().all(|member| ready(member) == "Ready"));
+        for member in &group.members {
+            assert_eq!(ready(member), "Ready", "{}", condition(member, "Ready"));
+        }
         let names = ["web", "jobs", "report"].map(str::to_owned);
         group.members[index].approve("1.1.0", false, &names);
     }

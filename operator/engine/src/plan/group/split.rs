@@ -11,7 +11,7 @@ use belay_api::{
 use jiff::SignedDuration;
 
 use crate::{
-    history::{is_written_by_other, tag},
+    history::{is_same_tag, is_written_by_other, tag},
     plan::{
         findings::{Findings, Progress, Stall},
         target_view::{Member, Target},
@@ -62,7 +62,7 @@ fn describe(target: &Target<'_>, running: &str) -> Option<String> {
     let group = target.settings.group.as_ref()?;
     for peer in &target.peers {
         let state = match peer.version() {
-            Some(other) if other != running => format!("runs {other}, not {running}"),
+            Some(other) if !is_same_tag(other, running) => format!("runs {other}, not {running}"),
             None if peer.conditions.stall.is_some() => format!("does not run {running}"),
             _ => continue,
         };
@@ -101,7 +101,7 @@ fn command_to_unite(target: &Target<'_>, running: &str) -> Option<String> {
         return Some(command("resume", held.target.as_str()));
     }
 
-    let behind = positions.iter().find(|position| position.version != ahead.version)?;
+    let behind = positions.iter().find(|position| !is_same_tag(position.version, ahead.version))?;
     Some(format!("{} {}", command("deploy", behind.member), quote(ahead.version)))
 }
 

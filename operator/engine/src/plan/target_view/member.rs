@@ -9,7 +9,7 @@ use crate::{
     annotations::{Source, TargetSettings},
     group::{MemberSummary, Peer},
     history::{
-        has_ended, has_finished_rollout, is_refused, is_same, last_activation, name,
+        has_ended, has_finished_rollout, is_refused, is_same, is_same_tag, last_activation, name,
         open_activation, previous_release, tag,
     },
     observed::DryRun,
@@ -160,8 +160,9 @@ impl<'a> Member<'a> {
         self.observed.workload.has_pods()
     }
 
+    /// A Release from before GitHub listed the version may lack the `v` of its name.
     pub(crate) fn runs(&self, version: &str) -> bool {
-        self.active.is_some_and(|active| tag(active) == version)
+        self.active.is_some_and(|active| is_same_tag(tag(active), version))
     }
 
     /// Whether its rollback from `left` went further back than to the version that it ran before,
