@@ -104,7 +104,7 @@ impl State {
             Self::FourRolled | Self::FourStripped => ["Resets", "Conflicts", "Keeps", "Keeps"],
             Self::FourSame | Self::ThreeReset => ["Keeps"; 4],
             Self::FourEdited => ["Resets", "Conflicts", "Resets", "Conflicts"],
-            Self::FourLeft => ["Resets"; 4],
+            Self::FourLeft => ["Resets", "Resets", "Refuses", "Refuses"],
             Self::FourBack => ["Keeps", "Shares", "Keeps", "Keeps"],
             Self::FourOtherRepository => ["Resets", "Conflicts", "Refuses", "Refuses"],
         }

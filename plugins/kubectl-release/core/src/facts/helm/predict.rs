@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use belay_engine::annotations::is_helm;
+use belay_engine::{annotations::is_helm, order::Order};
 use belay_ownership::{Identity, Operation};
 use belay_render_rules::{
     ApplyMode, Followed, ImageDecision, LiveContainer, LiveObject, LiveState, Owner, Role,
-    Settings, loan::BORROWER,
+    Settings, loan::BORROWER, refusal::Downgrade,
 };
 
 use super::{
@@ -220,6 +220,9 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
 
     match belay_render_rules::decide(&question, &settings).decision {
         ImageDecision::Fail { reason } => UpgradeOutcome::Refuses(reason),
+        ImageDecision::Pass if chart_image.is_some_and(|chart| is_left_over(chart, inputs)) => {
+            UpgradeOutcome::Refuses("the chart's image is older".to_owned())
+        }
         ImageDecision::Pass => without_post_renderer(inputs, version),
         ImageDecision::Preserve { .. } if method != ApplyMode::Unknown => {
             predict_apply(inputs, version, &ManifestImage::Live)
@@ -227,6 +230,12 @@ fn with_post_renderer(inputs: &UpgradeInputs<'_>, version: HelmVersion) -> Upgra
         // Both keep the image under either apply method, so the method need not be known.
         ImageDecision::Preserve { .. } | ImageDecision::Strip { .. } => UpgradeOutcome::Keeps,
     }
+}
+
+/// Whether the chart would take back an image that nobody owns, as `leave` leaves it.
+fn is_left_over(chart: &str, inputs: &UpgradeInputs<'_>) -> bool {
+    inputs.owners.is_empty()
+        && Downgrade::find(chart, inputs.live_image, &Order::default()).is_some()
 }
 
 impl UpgradeOutcome {
@@ -350,6 +359,12 @@ mod tests {
             image_annotation: None,
             chart_annotation: None,
         }
+    }
+
+    #[test]
+    fn the_post_renderer_refuses_an_older_image_after_belay_has_left() {
+        let left = UpgradeInputs { has_repo: false, is_belays: false, ..inputs(&[]) };
+        assert_eq!(predict(&left, Four, Belay).as_str(), "Refuses");
     }
 
     #[test]
