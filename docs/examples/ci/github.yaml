@@ -1,4 +1,4 @@
-# A job for GitHub Actions that gets the post-renderer and deploys with it. It needs Helm 3 or 4, and access to your cluster.
+# A job for GitHub Actions that gets the post-renderer and deploys with it. It needs Helm 3 or 4, and the secret KUBECONFIG.
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy
 on:
@@ -12,4 +12,6 @@ jobs:
     steps:
     - uses: actions/checkout@v5
     - uses: OWNER/belay/plugins/actions/setup@v0.11.0
-    - run: helm upgrade --install web ./chart --namespace shop --post-renderer belay
+      with:
+        kubeconfig: ${{ secrets.KUBECONFIG }}
+    - run: helm upgrade --install web ./chart --namespace shop --values values.yaml --post-renderer belay

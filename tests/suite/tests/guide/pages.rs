@@ -27,7 +27,7 @@ use super::{
 };
 
 /// Sessions that reconfigure the operator. They run in this order, inside `install`.
-const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate"];
+const RECONFIGURING: &[&str] = &["notifications", "keda", "access", "migrate", "in-house"];
 
 /// Sessions that share one installation. Each also needs a case in the test below.
 const INSTALLED: &[&str] = &[
