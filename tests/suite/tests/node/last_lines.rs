@@ -66,7 +66,8 @@ async fn commit(node: &RealNode, images: &Images<'_>) -> Result<String> {
     let deployed = job.run("sha-d41f7b2", "5m").await?;
     ensure!(deployed.status.success(), "{deployed:?}");
     let failed = job.run("sha-72c1fa8", "90s").await?;
-    ensure!(String::from_utf8_lossy(&failed.stderr).contains("has been rolled back"), "{failed:?}");
+    let undone = format!("web is now set to {REGISTRY}/acme/job:sha-d41f7b2");
+    ensure!(String::from_utf8_lossy(&failed.stdout).contains(&undone), "{failed:?}");
     Ok(namespace)
 }
 
