@@ -1,4 +1,4 @@
-# A job for GitHub Actions that gets the post-renderer and deploys with it. It needs Helm 3 or 4, and the secret KUBECONFIG.
+# A job for GitHub Actions that gets the post-renderer and deploys with it. It needs Helm 3 or 4, and access to your cluster.
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy
 on:
@@ -12,6 +12,5 @@ jobs:
     steps:
     - uses: actions/checkout@v5
     - uses: OWNER/belay/plugins/actions/setup@v0.11.0
-      with:
-        kubeconfig: ${{ secrets.KUBECONFIG }}
-    - run: helm upgrade --install web ./chart --namespace shop --values values.yaml --post-renderer belay
+    # Keep the login to your cluster and the values files that your job has today.
+    - run: helm upgrade --install web ./chart --namespace shop --post-renderer belay
