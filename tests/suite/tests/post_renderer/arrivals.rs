@@ -215,7 +215,7 @@ const FROM_FIELD: &str = "valueFrom: {fieldRef: {fieldPath: metadata.name}}";
     Upgrade("7.1.0", DEFAULT, "scale:7.1.0"), UPDATE,
     Server(&[
         Upgrade("7.1.0", "--post-renderer belay --server-side=false", "scale:7.4.0"), Silent,
-        Upgrade("7.1.0", "--post-renderer belay --server-side=true", "scale:7.4.0"), Warns("fails with --force-replace"),
+        Upgrade("7.1.0", "--post-renderer belay --server-side=true", "scale:7.4.0"), Silent,
         Upgrade("7.1.0", DEFAULT, "scale:7.4.0"), Silent,
     ]),
 ])]

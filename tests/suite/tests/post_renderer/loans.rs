@@ -96,7 +96,7 @@ const NEEDS_THE_PLUGIN: Step = Warns("so a plain `helm rollback` would fail");
 ])]
 #[case::exhaustive_an_image_is_accepted(&[
     INSTALL, UPDATE, Upgrade("7", STRICT, "till:2.1.0/7"),
-    Upgrade("9", "--post-renderer belay --post-renderer-args=--accept-image", "till:2.0.0/9"), Owners("till", "helm/Apply"),
+    Upgrade("9", "--post-renderer belay --post-renderer-args=--accept-image=till", "till:2.0.0/9"), Owners("till", "helm/Apply"),
 ])]
 #[case::exhaustive_a_script_passes_the_flag(&[
     INSTALL, UPDATE, Upgrade("7", "--post-renderer belay --force-conflicts", "till:2.1.0/7"), Silent,

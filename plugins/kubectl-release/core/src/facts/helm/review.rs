@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, NamedValue as _, annotations::AnnotationKey};
+use belay_api::{
+    AnnotationPrefix, NamedValue as _,
+    annotations::{AnnotationKey, Checked},
+};
 use belay_render_rules::{
     Applier, Settings,
     chart::{Chart, ChartWorkload, Membership, Workloads},
@@ -100,6 +103,18 @@ pub fn skipped_hook(
 pub fn skipped_hook_of(snapshot: &Snapshot, prefix: &AnnotationPrefix) -> Option<Prose> {
     let live = snapshot.live(prefix)?;
     skipped_hook(&HelmRelease::from_records(&live, &snapshot.helm_records), &live, prefix)
+}
+
+/// Whether an upgrade runs a hook or a Job with the workload's image. Helm's record knows better
+/// than the annotation `checked`, which under Helm 3 may be about the revision before.
+pub fn has_job(helm_release: &HelmRelease, live: &LiveWorkload, prefix: &AnnotationPrefix) -> bool {
+    let HelmRelease::Release(record) = helm_release else {
+        return live.checked(prefix) == Some(Checked::Hook);
+    };
+    let workloads = chart_workloads(record, &[live], prefix);
+    let are_hooks_seen = true;
+    let check = |workload| to_chart(record, &workloads, prefix).check(workload, are_hooks_seen);
+    find_workload(&workloads, live).map(check) == Some(Checked::Hook)
 }
 
 /// Names the hooks and Jobs of a release that the updates of these workloads would skip.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::annotations::{AnnotationKey, Checked};
+use belay_api::annotations::AnnotationKey;
 use belay_engine::{
     advice::Suggestion, annotations::is_helm, history::has_ended, plan::command_to_end_pause,
 };
@@ -13,7 +13,7 @@ use super::patch::annotation_keys;
 use crate::{
     Cluster,
     facts::{
-        helm::{Forecast, HelmReleases},
+        helm::{Forecast, HelmReleases, review},
         plan::followed_containers,
     },
     print::plan::{Plan, Row, row},
@@ -32,6 +32,7 @@ pub(super) fn build(targets: &[Target], cluster: &Cluster) -> Plan {
 }
 
 fn rows_for_one(target: &Target) -> Vec<Row> {
+    let helm_releases = HelmReleases::default();
     let keys = annotation_keys(&target.live, &target.prefix);
     let mut rows = Vec::new();
     for container in followed_containers(&target.snapshot, &target.live, &target.prefix) {
@@ -41,11 +42,11 @@ fn rows_for_one(target: &Target) -> Vec<Row> {
     rows.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
     rows.push(row("", format!("the entry of {} in managedFields", target.live.operator_manager)));
 
-    rows.extend(list_warnings(target).into_iter().map(|text| row("warning", text)));
+    rows.extend(list_warnings(target, &helm_releases).into_iter().map(|text| row("warning", text)));
     rows.extend(rows_about_pause(target).into_iter().flatten());
 
     // Several containers often have the same forecast, which is then printed once.
-    let forecasts = forecast_upgrades(target, &HelmReleases::default());
+    let forecasts = forecast_upgrades(target, &helm_releases);
     let mut helm_lines: Vec<String> = forecasts.iter().flat_map(Forecast::lines).collect();
     helm_lines.dedup();
     for line in helm_lines {
@@ -77,7 +78,7 @@ fn rows_for_several(targets: &[Target]) -> Vec<Row> {
                 format!("{name:<width$}  {}  {}", container.name, container.image),
             ));
         }
-        for warning in list_warnings(target) {
+        for warning in list_warnings(target, &helm_releases) {
             warnings.entry(warning).or_default().push(name.as_str());
         }
         if !forecast_upgrades(target, &helm_releases).iter().all(Forecast::is_kept_by_plain_helm) {
@@ -104,7 +105,7 @@ fn rows_for_several(targets: &[Target]) -> Vec<Row> {
     rows
 }
 
-fn list_warnings(target: &Target) -> Vec<String> {
+fn list_warnings(target: &Target, helm_releases: &HelmReleases) -> Vec<String> {
     let mut warnings = Vec::new();
 
     let ownership = Ownership::decode(target.workload.managed_fields());
@@ -120,8 +121,9 @@ fn list_warnings(target: &Target) -> Vec<String> {
     }
 
     // Beside a CronJob of the chart, the hook runs only at an install, so nothing would migrate.
+    let helm_release = helm_releases.find(&target.live, &target.snapshot.helm_records);
     if let Some(template) = target.migration_template()
-        && target.live.checked(&target.prefix) != Some(Checked::Hook)
+        && !review::has_job(&helm_release, &target.live, &target.prefix)
     {
         warnings.push(format!(
             "Belay no longer runs the migration {template} for it, and a hook that runs only at an \
