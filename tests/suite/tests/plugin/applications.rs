@@ -28,15 +28,17 @@ async fn exhaustive_an_upgrade_hook_is_named_before_the_first_update(
     scene.helm(major, "install", "--set jobs=true,skipHooks=false").await?.ok()?;
     scene.target().await?;
 
-    let hook = ["Helm hook Job migrate", "belay.dev/before"];
+    let hook = ["Job migrate", "belay.dev/before"];
     has(&run("doctor").await.ended(Exit::Bad)?, &hook)?;
     has(&run("why").await.ok()?, &hook)?;
 
-    let before = json!({ "metadata": { "annotations": { "belay.dev/before": "migrate" } } });
+    // The chart has a second Job, which no update needs.
+    let settings = json!({ "belay.dev/before": "migrate", "belay.dev/hooks": "skip" });
+    let before = json!({ "metadata": { "annotations": settings } });
     scene.deployments()?.patch("web", &PatchParams::default(), &Patch::Merge(before)).await?;
     for verb in ["doctor", "why"] {
         let shown = run(verb).await.ok()?;
-        ensure!(!shown.contains("Helm hook"), "{shown}");
+        ensure!(!shown.contains("may migrate"), "{shown}");
     }
     Ok(())
 }
