@@ -135,7 +135,8 @@ async fn exhaustive_a_chosen_version_is_the_way_back_and_an_undo_ends_no_hold() 
     let story = Story::start("accidents", Way::Helm3, "warn").await?;
     story.bed.push("1.3.0").await?;
     story.bed.wait("the offer", || release(&story.bed, "web", "1.3.0")).await?;
-    story.helm("upgrade web CHART BELAY --set=tag=1.3.0").await?.ok()?;
+    let accepts = "--post-renderer-args=--accept-image --set=tag=1.3.0";
+    story.helm(&format!("upgrade web CHART BELAY {accepts}")).await?.ok()?;
     story.rests_on("1.3.0").await?;
     story.update("1.3.1").await?;
     let folder = tempfile::tempdir()?;

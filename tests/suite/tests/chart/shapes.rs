@@ -109,7 +109,7 @@ async fn the_containers_of_one_image_move_together(
 async fn nothing_runs_ahead_unnamed_and_the_log_has_the_remedy(#[case] way: Way) -> Result<()> {
     let story = Story::start("shapes", way, "warn").await?;
     let said = story.upgrade(&format!("{STRICT} --set=hook=true")).await?;
-    ensure!(said.contains("Helm hook Job db-migrate-hook") == (way != Way::Helm3), "{said}");
+    ensure!(said.contains("Helm hook Job db-migrate-hook"), "{said}");
     ensure!(story.plugin("doctor").await?.contains("RL303"));
     story.moves_to("1.0.1", "1.0.1 1 1.0.1").await?;
 
