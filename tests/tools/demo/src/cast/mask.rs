@@ -51,6 +51,13 @@ fn mask(line: &str) -> Option<String> {
         "VERSION".clone_into(version);
     }
 
+    // The guard names the member of a group that the API server happens to judge first.
+    if let Some(at) = words.windows(3).position(|words| words == ["request:", "Belay", "updates"])
+        && let Some(member) = words.get_mut(at + 3)
+    {
+        "MEMBER".clone_into(member);
+    }
+
     // A duration can be two words, as in "2.4 s".
     for at in 1..words.len() {
         if words[at] == "s" && is_number(&words[at - 1]) {
@@ -155,6 +162,7 @@ mod tests {
 
     #[rstest]
     #[case::port("app  127.0.0.1:15305/web:1.0.0", "app 127.0.0.1:5000/web:1.0.0")]
+    #[case::member("request: Belay updates web-worker, so", "request: Belay updates MEMBER so")]
     #[case::age("Ready ✔  (since 0s)", "Ready ✔ (since TIME)")]
     #[case::long_age("for 2m26s, 1h.", "for TIME, TIME.")]
     #[case::seconds("all of it in 157 s", "all of it in TIME s")]
