@@ -56,7 +56,7 @@ pub(crate) struct Upgrade<'a> {
     /// Helm's apply method, and `belay`'s defaults.
     pub settings: Settings,
     /// The objects of the newest revision.
-    pub newest: History,
+    pub newest: &'a History,
     /// The objects of the deployed revision, if the newest one failed.
     deployed: History,
     /// Whether the newest revision passed through `belay`, as the next one then probably will.
@@ -90,7 +90,7 @@ impl<'a> Upgrade<'a> {
             ApplyMethod::ServerSide => ApplyMode::ServerSide,
             ApplyMethod::ClientSide | ApplyMethod::Unspecified => ApplyMode::ClientSide,
         };
-        let newest = chart::history_of(record);
+        let newest = record.history();
         let deployed = chart::to_history(&record.namespace, deployed);
         let settings = Settings { apply, cluster_flags, ..Settings::default() };
         let used_belay = chart::used_belay(record);

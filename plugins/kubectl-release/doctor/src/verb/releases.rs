@@ -96,7 +96,7 @@ impl<'a> HelmReleaseChecker<'a> {
             self.cluster,
             &objects,
             namespace,
-            &upgrade.newest,
+            upgrade.newest,
             &upgrade.settings,
             &self.autoscalers,
         )
