@@ -279,7 +279,8 @@ async fn a_failed_or_killed_job_ends_with_what_to_do(
 #[tokio::test]
 async fn the_manuals_application_works_on_both_paths() -> Result<()> {
     let pipelines = Pipelines::start(Major::Four, &["migrations.enabled=true"]).await?;
-    try_join_all(["previews", "releases"].map(|name| pipelines.play(name))).await.map(drop)
+    let stories = ["previews", "releases", "first-day"];
+    try_join_all(stories.map(|name| pipelines.play(name))).await.map(drop)
 }
 
 #[rstest]

@@ -197,6 +197,11 @@ impl<'t> Return<'t> {
     pub fn changes_version(&self) -> bool {
         self.images.first().is_some_and(|wanted| !self.target.runs(&wanted.image))
     }
+
+    /// Whether a Rollback must tell the operator about it.
+    pub fn needs_rollback(&self) -> bool {
+        self.changes_version() || self.undoes.is_some()
+    }
 }
 
 /// What becomes of the release's other targets while `leader` goes back. Its group goes with it.

@@ -127,8 +127,12 @@ impl HelmRollback<'_> {
         restore.run(&[], session).await.map_err(|error| error.with_hint(again))?;
         print_outcome(done, &args.change, session)?;
 
+        // The operator judges only a return to another version that it has recorded.
+        let leader = returns.iter().find(|each| each.needs_rollback());
+        let is_judged = leader.is_some_and(|each| each.to.is_some() && each.changes_version());
+        let judged = leading.as_ref().filter(|_| is_judged);
         match (args.wait, self.target) {
-            (Some(timeout), _) => self.wait(to, leading.as_ref(), timeout, session).await,
+            (Some(timeout), _) => self.wait(to, judged, timeout, session).await,
             (None, Some(target)) => {
                 session.out.print_note(format!("hint: {}", target.command(NextStep::Watch)))?;
                 Ok(Exit::Done)
@@ -181,9 +185,7 @@ impl HelmRollback<'_> {
         returns: &[Return<'_>],
         user: &str,
     ) -> Result<Vec<DynamicObject>, Error> {
-        let recorded =
-            returns.iter().filter(|each| each.changes_version() || each.undoes.is_some());
-        let rollbacks = recorded.map(|each| {
+        let rollbacks = returns.iter().filter(|each| each.needs_rollback()).map(|each| {
             let target = each.target;
             let destination = each.to.map(name).unwrap_or_default();
             let undo = HelmUndo {
@@ -245,7 +247,11 @@ impl HelmRollback<'_> {
             }
         }
 
-        let Some((target, rollback)) = judged else { return Ok(Exit::Done) };
+        let Some((target, rollback)) = judged else {
+            let done = format!("the pods of revision {} serve", to.number());
+            print_outcome(done, &self.args.change, session)?;
+            return Ok(Exit::Done);
+        };
         follow::follow(
             target.to_ref(),
             &rollback.name_any(),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use belay_api::{AnnotationPrefix, annotations::AnnotationKey};
 use belay_post_renderer::program::Restored;
 use jiff::Timestamp;
 
@@ -67,7 +68,7 @@ pub(super) fn build_plan(
         rows.push(row("block", format!("Belay will not deploy {} again.", name_few(blocked))));
     }
     if let Some(newest) = revisions.newest() {
-        rows.push(row("git", describe_revert(newest, to)));
+        rows.push(row("git", describe_revert(newest, to, rollback.prefix)));
     }
 
     if let Some(target) = rollback.target {
@@ -110,9 +111,15 @@ fn describe_versions(restored: &Restored) -> Vec<Row> {
     rows.collect()
 }
 
-fn describe_revert(newest: &Revision, to: &Revision) -> String {
+fn describe_revert(newest: &Revision, to: &Revision, prefix: &AnnotationPrefix) -> String {
+    let mut keys = newest.differing_values(to);
+    // A revision from before Belay gets today's settings, so those must stay in Git.
+    if !to.record.manifest.contains(&prefix.key(AnnotationKey::Repo)) {
+        let start = format!("{prefix}/");
+        keys.retain(|key| !key.contains(&start));
+    }
+
     let mut parts = Vec::new();
-    let keys = newest.differing_values(to);
     if !keys.is_empty() {
         parts.push(format!("the values {}", name_few(keys)));
     }
