@@ -138,7 +138,12 @@ impl Bed {
         let helm = helm.args(values.iter().map(|value| format!("--set={value}")));
         let installed = helm.args(["--set", "github.tokenSecret.name=github-token"]).ok().await;
         installed.with_context(|| bed.node.trouble())?;
-        belay_testkit::guard::wait_for_records(bed.cluster, HOME).await?;
+
+        // Only the mode `deny`, which is the default, guards Helm's records.
+        let mut modes = values.iter().filter_map(|value| value.strip_prefix("helmGuard="));
+        if modes.all(|mode| mode == "deny") {
+            belay_testkit::guard::wait_for_records(bed.cluster, HOME).await?;
+        }
         Ok(bed)
     }
 
