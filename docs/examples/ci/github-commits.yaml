@@ -1,6 +1,6 @@
 # A job for GitHub Actions that deploys each commit's chart and image in one rollout, and undoes both if they fail.
 # It needs the rights in rights.yaml. docs/guide/ci.md explains it.
-# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true".
+# Give your server belay.dev/mode: manual, and belay.dev/fail-fast: "true".
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy the commit
 on:

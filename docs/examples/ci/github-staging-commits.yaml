@@ -1,6 +1,6 @@
 # A workflow for GitHub Actions that deploys each commit's chart and image to staging, and then to production.
 # Both environments need the account in rights.yaml. docs/recipes/staging.md explains it.
-# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true".
+# Give your server belay.dev/mode: manual, and belay.dev/fail-fast: "true".
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy the commit
 on:

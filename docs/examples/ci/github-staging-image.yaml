@@ -1,6 +1,6 @@
 # A workflow for GitHub Actions that lets Belay roll out each commit's image in staging, and then in production.
 # The chart is deployed separately. Both environments need the account in rights.yaml. docs/recipes/staging.md explains it.
-# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true".
+# Give your server belay.dev/mode: manual, and belay.dev/fail-fast: "true".
 # Write Belay's repository in place of OWNER/belay.
 name: Deploy the image
 on:

@@ -1,7 +1,7 @@
 # A job for GitLab CI that deploys each commit's chart and image in one rollout, and undoes both if they fail.
 # An earlier job must have pushed the image. This job's image or runner needs Helm 3 or 4, curl, and a kubeconfig with the
 # rights in rights.yaml. docs/guide/ci.md explains it.
-# Give the workloads belay.dev/mode: manual, and belay.dev/fail-fast: "true".
+# Give your server belay.dev/mode: manual, and belay.dev/fail-fast: "true".
 deploy:
   rules:
   - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
