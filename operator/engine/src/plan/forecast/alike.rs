@@ -44,15 +44,22 @@ struct ReleaseOutline<'m> {
 impl StoredTarget {
     /// Keeps the target itself, and the first of the other members that are alike.
     pub(super) fn without_repetitions(&self) -> Self {
-        let mut stored = self.clone();
         // A group that is too large must stay so, because it does not move.
-        if self.members().count() <= Group::MAX_MEMBERS {
-            let mut seen = BTreeSet::new();
-            let others = self.others.iter();
-            let first = others.filter(|member| seen.insert(Outline::new(member, &self.prefix)));
-            stored.others = first.cloned().collect();
+        if self.members().count() > Group::MAX_MEMBERS {
+            return self.clone();
         }
-        stored
+
+        let mut seen = BTreeSet::new();
+        let others = self.others.iter();
+        let first = others.filter(|member| seen.insert(Outline::new(member, &self.prefix)));
+        Self {
+            namespace: self.namespace.clone(),
+            prefix: self.prefix.clone(),
+            is_frozen: self.is_frozen,
+            published: self.published.clone(),
+            own: self.own.clone(),
+            others: first.cloned().collect(),
+        }
     }
 }
 
