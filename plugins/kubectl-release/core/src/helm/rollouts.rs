@@ -29,6 +29,8 @@ pub(crate) struct Rollouts<'a> {
     waiting: Vec<(WorkloadKind, &'a str, &'a str)>,
     /// The commands that have been printed.
     printed: BTreeSet<String>,
+    /// One for each workload that is no longer waited for, although its pods are not all new.
+    warnings: Vec<String>,
     timer: Interval,
 }
 
@@ -39,7 +41,11 @@ impl<'a> Rollouts<'a> {
 
         let mut waiting = revision.workloads();
         waiting.retain(|(kind, ..)| *kind != WorkloadKind::CronJob);
-        Self { cluster, waiting, printed: BTreeSet::new(), timer }
+        Self { cluster, waiting, printed: BTreeSet::new(), warnings: Vec::new(), timer }
+    }
+
+    pub(crate) fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// Reads the workloads after a moment, and names the pods that hold a rollout up. Returns
@@ -59,7 +65,12 @@ impl<'a> Rollouts<'a> {
             let release_key = "";
             let rollout =
                 WorkloadFacts::from_object(&parse_workload(&workload), release_key).rollout;
-            if has_ended(&rollout) {
+            if rollout.is_settled() {
+                continue;
+            }
+            if let Some(why) = why_standing_still(&rollout) {
+                let kind = kind.as_str();
+                self.warnings.push(format!("the {kind} {name} may keep its pods, because {why}"));
                 continue;
             }
             waiting.push((kind, namespace, name));
@@ -111,11 +122,12 @@ impl<'a> Rollouts<'a> {
     }
 }
 
-/// Whether all pods are new and available, or Kubernetes is not going to replace them.
-fn has_ended(rollout: &RolloutFacts) -> bool {
-    let stands_still = match &rollout.kind {
-        KindFacts::StatefulSet(set) => set.unsupported_strategy.is_some(),
-        _ => rollout.paused,
-    };
-    stands_still || rollout.is_settled()
+/// Why Kubernetes is not going to replace all pods, if so.
+fn why_standing_still(rollout: &RolloutFacts) -> Option<&'static str> {
+    match &rollout.kind {
+        KindFacts::StatefulSet(set) => {
+            set.unsupported_strategy.as_ref().map(|_| "it has a partition or the strategy OnDelete")
+        }
+        _ => rollout.paused.then_some("its rollout is paused"),
+    }
 }

@@ -247,8 +247,11 @@ impl HelmRollback<'_> {
             }
         }
 
+        for warning in rollouts.warnings() {
+            session.out.print_note(format!("warning: {warning}"))?;
+        }
         let Some((target, rollback)) = judged else {
-            let done = format!("the pods of revision {} serve", to.number());
+            let done = format!("the rollouts of revision {} have ended", to.number());
             print_outcome(done, &self.args.change, session)?;
             return Ok(Exit::Done);
         };
