@@ -121,8 +121,12 @@ async fn the_real_kubectl_completes_through_the_shim() -> Result<()> {
         let tool = scene.cluster.tool_as(Binary::Kubectl, &shell.kubeconfig)?;
         Ok(tool.env("PATH", &path).args(words))
     };
-    let done = tool(&["__complete", "release", "status", "w"])?.run().await?;
-    ensure!(done.stdout.starts_with("web\t") && done.stdout.ends_with(":4\n"), "{done:?}");
+    wait::until("kubectl to offer the target", wait::SOON, || async {
+        let done = tool(&["__complete", "release", "status", "w"])?.run().await?;
+        ensure!(done.stdout.starts_with("web\t") && done.stdout.ends_with(":4\n"), "{done:?}");
+        Ok(())
+    })
+    .await?;
     let help = tool(&["release", "status", "--help"])?.run().await?;
     ensure!(help.stdout.contains("Usage: kubectl release status"), "{help:?}");
     let status = tool(&["release", "status", "web"])?.run().await?;
