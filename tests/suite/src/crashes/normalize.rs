@@ -52,7 +52,9 @@ impl Names {
                 )
             }
             Value::Array(items) => {
-                Value::Array(items.iter().map(|item| self.value(item)).collect())
+                // A run gets this note only if it lasts long enough, as it may during a restart.
+                let kept = items.iter().filter(|item| item["type"] != "PodProblem");
+                Value::Array(kept.map(|item| self.value(item)).collect())
             }
             Value::String(text) => match serde_json::from_str::<Value>(text) {
                 Ok(inner @ (Value::Object(_) | Value::Array(_))) => {

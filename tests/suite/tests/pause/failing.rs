@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::scene::{Scene, WEB, impatient};
 
-/// How a rollout ends before it is judged.
+/// How a rollout ends, other than by an ordinary verdict.
 #[derive(Debug, Clone, Copy)]
 enum End {
     /// A person sets another image.
@@ -20,7 +20,7 @@ enum End {
     Deleted,
     /// The workload is no longer followed.
     Unfollowed,
-    /// Its annotations become invalid.
+    /// Its annotations become invalid, and it fails by the last valid ones.
     Unreadable,
     /// It is only observed from now on.
     Observed,
@@ -41,6 +41,9 @@ enum End {
 #[tokio::test]
 async fn a_rollout_that_ends_in_another_way_leaves_no_pause(#[case] end: End) -> Result<()> {
     let (scene, operator) = Scene::following("ends", Wiring::default()).await?;
+    if matches!(end, End::Unreadable) {
+        scene.annotate(WEB, "deadline", json!("20s")).await?;
+    }
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     match end {
@@ -49,7 +52,10 @@ async fn a_rollout_that_ends_in_another_way_leaves_no_pause(#[case] end: End) ->
             scene.deployments().delete(WEB, &DeleteParams::background()).await?;
         }
         End::Unfollowed => scene.annotate(WEB, "repo", Value::Null).await?,
-        End::Unreadable => scene.annotate(WEB, "bake", json!("soon")).await?,
+        End::Unreadable => {
+            scene.annotate(WEB, "bake", json!("soon")).await?;
+            scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
+        }
         End::Observed => scene.annotate(WEB, "mode", json!("observe")).await?,
         End::Unpaused => scene.annotate(WEB, "pause", json!("none")).await?,
         End::Unnamed => scene.annotate(WEB, "scaledobject", Value::Null).await?,
